@@ -24,6 +24,7 @@
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
 # make bench-replicas  the built-in replicas beside ZooKeeper and etcd: most of an hour, as root; ONLY=rates for one scenario,
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
+# make bench-stock     the replicas with stock clients: rates beside the originals, observers, and a million keys; ONLY=raft for one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
 # make bench-porcupine  registers with repeated values beside Porcupine
 # make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
@@ -105,6 +106,12 @@ bench-network: cargo
 
 bench-replicas: cargo
 	cargo bench -p grudge --locked --bench replicas -- $(ONLY)
+
+.PHONY: bench-stock
+bench-stock: build
+	@.ci/need protoc protobuf-compiler
+	cargo run --release --locked --manifest-path harness/benches/stock/Cargo.toml --target-dir target/stock -- \
+	  $(GRUDGE) $(or $(ONLY),raft zab observers large-raft large-zab)
 
 bench-runner: cargo
 	cargo bench -p grudge --locked --bench runner
@@ -205,14 +212,24 @@ test-setup: nextest iptables python
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
 	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core
 	@.ci/need chromium chromium
+# Debian has no Consul. Without micromamba, one that is in PATH is used.
+	@test -e target/consul/bin/consul || micromamba create -q -y -p $(CURDIR)/target/consul -c conda-forge consul=1.7.3 \
+	  || echo "no Consul: consul-like is not compared with it" >&2
 # Not every Debian has it.
 	@.ci/need vagrant vagrant || echo "no vagrant: the Vagrantfile stays untested" >&2
 
-.PHONY: test-long-setup kazoo-source etcd3-source
-test-long-setup: kazoo-source etcd3-source
+.PHONY: test-long-setup kazoo-source etcd3-source released
+test-long-setup: kazoo-source etcd3-source released
 	@.ci/need javac default-jdk-headless
 	@.ci/need "test -e /usr/share/java/curator-recipes.jar" libcurator-recipes-java
 	@.ci/need "test -e /usr/share/java/curator-x-discovery.jar" libcurator-discovery-java
+
+# The release from which a test upgrades a cluster. A shallow clone lacks it, and skips that test.
+RELEASED := 545e83f
+released: cargo
+	@test -e target/released/grudge || ! git cat-file -e $(RELEASED) || { mkdir -p target/released/source \
+	  && git archive $(RELEASED) | tar -x -C target/released/source && cd target/released \
+	  && cargo build --locked --bin grudge --manifest-path source/Cargo.toml --target-dir build && cp build/debug/grudge .; }
 
 # kazoo's own tests come with its source. They need older libraries than ours, so they have their own environment.
 KAZOO := kazoo==2.11.0
@@ -238,7 +255,7 @@ ruff: python
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
-	  harness/pins harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
+	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python

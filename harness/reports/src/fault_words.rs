@@ -99,6 +99,7 @@ impl FaultSpan {
             "pause" => "paused",
             "stop" => "shut down",
             "restart" => "restarted",
+            "restore" => "restored",
             "wipe" => "wiped",
             // Its description ends with the state, as in `client holder paused`.
             "client" => self.drawn.rsplit(' ').next()?,

@@ -137,21 +137,41 @@ pub(super) fn delete_range_response(
 }
 
 pub(super) fn txn_response(header: wire::ResponseHeader, response: KvTxnResponse) -> wire::TxnResponse {
+    let mut revision = header.revision - i64::from(response.responses.iter().any(has_changes));
+    wire::TxnResponse { header: Some(header), ..nested_response(&mut revision, header.revision, response) }
+}
+
+fn has_changes(response: &OpResponse) -> bool {
+    match response {
+        OpResponse::Range(_) => false,
+        OpResponse::Put(_) => true,
+        OpResponse::DeleteRange(response) => response.deleted > 0,
+        OpResponse::Txn(response) => response.responses.iter().any(has_changes),
+    }
+}
+
+/// As in etcd, the header of an operation has only the revision that it has seen, which becomes `last` with the first
+/// change. That of a nested transaction is empty.
+fn nested_response(revision: &mut i64, last: i64, response: KvTxnResponse) -> wire::TxnResponse {
     use wire::response_op::Response;
 
-    // The headers inside carry only the revision.
-    let inner = wire::ResponseHeader { revision: header.revision, ..wire::ResponseHeader::default() };
     let responses = response.responses.into_iter().map(|response| {
+        if !matches!(response, OpResponse::Txn(_)) && has_changes(&response) {
+            *revision = last;
+        }
+
+        let inner = wire::ResponseHeader { revision: *revision, ..wire::ResponseHeader::default() };
         let response = match response {
             OpResponse::Range(response) => Response::ResponseRange(range_response(inner, response)),
             OpResponse::Put(response) => Response::ResponsePut(put_response(inner, response)),
             OpResponse::DeleteRange(response) => Response::ResponseDeleteRange(delete_range_response(inner, response)),
-            OpResponse::Txn(response) => Response::ResponseTxn(txn_response(inner, response)),
+            OpResponse::Txn(response) => Response::ResponseTxn(nested_response(revision, last, response)),
         };
         wire::ResponseOp { response: Some(response) }
     });
 
-    wire::TxnResponse { header: Some(header), succeeded: response.succeeded, responses: responses.collect() }
+    let header = Some(wire::ResponseHeader::default());
+    wire::TxnResponse { header, succeeded: response.succeeded, responses: responses.collect() }
 }
 
 pub(super) fn key_value(kv: KvPair) -> mvccpb::KeyValue {

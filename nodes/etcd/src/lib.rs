@@ -54,7 +54,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The members of the cluster, as clients see them.
 #[derive(Clone, Debug)]
 pub struct Members {
-    /// The name of the cluster. Its id is derived from it.
+    /// The name of the cluster. One without a random id has an id that is derived from it.
     pub cluster: String,
     /// The addresses for peers and for clients of those members of which the replica was not told any.
     pub members: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,

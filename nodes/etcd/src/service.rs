@@ -20,6 +20,8 @@ use super::error::{status, stopped};
 pub(super) const ETCD_VERSION: &str = "3.4.0";
 /// The bytes of unanswered writes at which further ones wait. It bounds a write to the log, which heartbeats wait for.
 const MAX_PENDING_WRITE_BYTES: usize = 4 << 20;
+/// A response with more pairs or events is large.
+pub(super) const FEW_ITEMS: usize = 4_096;
 /// The most hashes that are made at once, and the most backups. Each has a thread, and keeps old values in memory.
 const MAX_STATE_COPIES: usize = 8;
 /// The interval at which a stream that requires a leader looks for one.
@@ -106,12 +108,23 @@ impl EtcdService {
 
     pub(super) fn header(&self, header: KvHeader) -> wire::ResponseHeader {
         wire::ResponseHeader {
-            cluster_id: self.cluster_id,
+            cluster_id: header.cluster_id.unwrap_or(self.cluster_id),
             member_id: header.member_id.0,
             revision: header.revision,
             raft_term: header.term,
         }
     }
+}
+
+/// Converts a message. A large one is converted on another thread, so that the replica goes on meanwhile.
+pub(super) async fn convert_beside<T: Send + 'static>(
+    is_large: bool,
+    convert: impl FnOnce() -> Result<T, Status> + Send + 'static,
+) -> Result<T, Status> {
+    if !is_large {
+        return convert();
+    }
+    tokio::task::spawn_blocking(convert).await.map_err(|error| Status::internal(error.to_string()))?
 }
 
 /// Reports a response to another kind of request, which is a defect of this program.

@@ -22,7 +22,8 @@ pub struct KvArgs {
     /// Size of the store at which it raises the alarm NOSPACE, and takes no more puts [default: no limit]
     #[arg(long, value_name = "BYTES")]
     pub quota: Option<usize>,
-    /// Begin a new cluster with the data in this file of `etcdctl snapshot save`; all members need the same one
+    /// Begin a new cluster with the data in this file of `etcdctl snapshot save`; for zab, in this copy of
+    /// a data directory. All members need the same one
     #[arg(long, value_name = "FILE", conflicts_with = "join")]
     pub restore: Option<PathBuf>,
 }

@@ -291,8 +291,9 @@ impl NodeArgs {
 
         let protocol = self.protocol.name();
         let has_etcd_api = [ReplicaKind::Raft, ReplicaKind::MultiPaxos].contains(&self.protocol);
+        let restore = self.kv.restore.clone().filter(|_| self.protocol == ReplicaKind::Zab);
         ensure!(
-            has_etcd_api || self.kv == KvArgs::default(),
+            has_etcd_api || self.kv == KvArgs { restore, ..KvArgs::default() },
             "--name, --advertise-client, --quota and --restore are options of raft and multi-paxos, not of {protocol}"
         );
         self.kv.check()?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use tokio::signal::unix::{SignalKind, signal};
@@ -10,6 +10,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::replica::{NodeId, Replica};
 use crate::runtime::driver::{self, Charter, Driver, Handle, StopReason};
 use crate::runtime::tasks;
+use crate::storage::wal;
+
+/// The folders in which the originals keep data that no replica can read.
+const FOREIGN_FOLDERS: [(&str, &str); 2] = [("Apache ZooKeeper", "version-2"), ("Consul", "serf")];
 
 /// The addresses and files of a replica.
 #[derive(Debug)]
@@ -37,6 +41,10 @@ pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Sen
     serve: impl FnOnce(Handle<R>) -> S,
 ) -> anyhow::Result<StopReason> {
     let Process { id, cluster, data, segments, listen, peers, address, charter, events, peer_secret_file } = process;
+    if !wal::exists(&segments) {
+        [&data, &segments].into_iter().try_for_each(|dir| refuse_foreign_data(dir))?;
+    }
+
     let mut terminate = signal(SignalKind::terminate()).context("cannot listen for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot listen for SIGINT")?;
 
@@ -70,4 +78,15 @@ pub(super) async fn run<R: Replica, S: Future<Output = anyhow::Result<()>> + Sen
     }
 
     Ok(stop)
+}
+
+/// Refuses to serve an empty state to somebody who expects that of another program.
+pub(super) fn refuse_foreign_data(dir: &Path) -> anyhow::Result<()> {
+    for (program, name) in FOREIGN_FOLDERS {
+        let folder = dir.join(name);
+        if std::fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_some()) {
+            bail!("{} has data of {program}, which cannot be read: use another directory", folder.display());
+        }
+    }
+    Ok(())
 }

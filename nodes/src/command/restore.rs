@@ -7,8 +7,8 @@ use std::path::Path;
 use anyhow::{Context, bail, ensure};
 
 use crate::frontends::etcd::backup;
-use crate::replica::replicated_log::ReplicatedLog;
-use crate::storage::wal::Wal;
+use crate::replica::replicated_log::{ReplicatedLog, mix};
+use crate::storage::wal::{self, Wal};
 use crate::stores::kv::KvReplica;
 
 /// The file with the digest of the backup with which a data directory has begun.
@@ -30,6 +30,15 @@ pub(super) fn restore<L: ReplicatedLog>(
         return Ok(None);
     }
 
+    if given.is_none() && marked.is_none() && !wal::exists(data) {
+        ensure!(
+            !backup::has_served(data).with_context(|| format!("cannot read the log of etcd in {}", data.display()))?,
+            "etcd has run in {}, and its database may lack writes that only its log has: start etcd, take a backup with \
+             `etcdctl snapshot save`, and give that to --restore with an empty directory",
+            data.display()
+        );
+    }
+
     // The option may stay on the command line: it is ignored once the backup is in the log.
     let (mut log, recovered) = Wal::<L::Record>::open(data)?;
     if !recovered.records.is_empty() {
@@ -44,14 +53,16 @@ pub(super) fn restore<L: ReplicatedLog>(
     let Some(source) = source else { bail!("{} was not restored to the end: add --restore again", data.display()) };
     let file = fs::read(source).with_context(|| format!("cannot read the backup {}", source.display()))?;
     let state = backup::read(&file).with_context(|| format!("cannot restore {}", source.display()))?;
+    let position = backup::position(&file);
     drop(file);
 
     // The marker comes first, so that no crash leaves the data without it.
-    let digest = state.digest();
+    let digest = position.iter().flat_map(|at| [at.index, at.term]).fold(state.digest(), mix);
     write_marker(data, digest).with_context(|| format!("cannot write to {}", data.display()))?;
 
     tracing::info!(backup = %source.display(), revision = state.revision(), "restoring");
-    log.rewrite(&KvReplica::<L>::first_checkpoint(state, piece_bytes).context("this protocol cannot be restored")?)?;
+    let checkpoint = KvReplica::<L>::checkpoint_after(position.unwrap_or_default(), state, piece_bytes);
+    log.rewrite(&checkpoint.context("this protocol cannot be restored")?)?;
     Ok(Some(digest))
 }
 

@@ -83,6 +83,7 @@ scripts! {
     consul_queries_block_until_a_change,
     consul_frees_the_lock_of_a_dead_node,
     consul_hides_services_that_fail,
+    consul_finds_names_in_any_case,
     consul_removes_a_service_that_stays_critical,
     consul_refuses_what_would_have_no_effect,
     consul_resolves_healthy_instances,

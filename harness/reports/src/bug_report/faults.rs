@@ -64,6 +64,10 @@ fn words(kind: FaultKind) -> Words {
         FaultKind::Member => {
             ("a change of members", "the node was removed from the cluster, and joined it again with an empty disk")
         }
+        FaultKind::Restore => (
+            "a restore from a backup",
+            "all nodes but the leader were killed, a backup was taken there, and all nodes started from it on empty disks",
+        ),
         FaultKind::Client => ("a failure of a client", "a client, not a node, was disconnected, frozen or killed"),
         FaultKind::Stop => {
             ("a shutdown", "the process was asked to end by a signal, and was started again on the same data")

@@ -6,6 +6,7 @@
 
 pub mod assertions;
 pub(crate) mod attachment;
+mod backup;
 pub(crate) mod call;
 pub mod client;
 pub(crate) mod condition;
@@ -16,7 +17,7 @@ pub mod exit;
 pub mod file_writes;
 mod formation;
 pub mod last_words;
-mod launch;
+pub(crate) mod launch;
 pub(crate) mod leader_changes;
 pub mod log_text;
 pub mod maelstrom;

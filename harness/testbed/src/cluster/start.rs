@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::node::Node;
 use super::spec::ClusterSpec;
 use super::{ClusterError, assertions};
-use crate::system::{NodeCall, NodeContext, SecretMask, System, SystemAction, Version};
+use crate::system::{BackupProcedure, NodeCall, NodeContext, SecretMask, System, SystemAction, Version};
 
 /// The files of the harness in a node's folder.
 const LOG: &str = "log";
@@ -67,6 +67,7 @@ pub struct NodeStart {
     /// What it runs: in the system's own release, and in the others that it has.
     pub programs: BTreeMap<ReleaseAge, Program>,
     pub actions: BTreeMap<String, SystemAction>,
+    pub backup: Option<BackupProcedure>,
     pub running_version: Option<NodeCall>,
     /// The addresses of the other nodes.
     pub others: Vec<Ipv4Addr>,
@@ -152,6 +153,7 @@ fn start(
         node: Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address },
         programs,
         actions: actions.collect(),
+        backup: system.backup_of(&context),
         running_version: system.running_version.as_ref().map(|call| system.call_of(call, &context)),
         others: addresses.iter().copied().filter(|other| other != address).collect(),
         login: system.access().login.clone(),

@@ -76,6 +76,8 @@ pub struct About {
     pub at_failpoints: bool,
     /// Set if its nodes have no process while it is active.
     pub keeps_down: bool,
+    /// Set if no other fault may be active beside it.
+    pub is_exclusive: bool,
     /// Set if it waits for a message or a call of its node, which may never come.
     pub may_wait_in_vain: bool,
     /// The preparation that the cluster needs at its start.
@@ -101,6 +103,7 @@ impl About {
             hits_dead_nodes: false,
             at_failpoints: false,
             keeps_down: false,
+            is_exclusive: false,
             may_wait_in_vain: false,
             preparation: None,
             missing: || None,

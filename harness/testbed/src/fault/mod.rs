@@ -70,6 +70,7 @@ pub use kinds::preempt::PreemptFault;
 pub use kinds::release::{DowngradeFault, UpgradeFault};
 pub use kinds::reset::ResetFault;
 pub use kinds::restart::{RestartFault, RestartPattern};
+pub use kinds::restore::RestoreFault;
 pub use kinds::stall::StallFault;
 pub use kinds::stop::{StopFault, StopSignal};
 pub use kinds::thread::ThreadFault;
@@ -83,7 +84,7 @@ use targets::{ClusterView, KnownRoles, Resolved, Selector};
 
 use crate::cluster::ClusterState;
 pub use crate::cluster::Preparation;
-use crate::system::System;
+use crate::system::{FILL_ACTION, System};
 pub use grudge_linux::disk::{DiskDefect, FileChoice, FileDamage, FilePattern};
 
 faults! {
@@ -110,9 +111,21 @@ faults! {
     Messages(MessageFault),
     Stall(StallFault),
     Preempt(PreemptFault),
+    Restore(RestoreFault),
 }
 
 impl Fault {
+    /// Returns true if it changes what a workload takes for its own, so that a correct system would fail.
+    #[must_use]
+    pub fn disturbs(&self, workload: &str, backend: BackendKind) -> bool {
+        match self {
+            // A restored cluster has the founders as its members. A simulation restores only while they are.
+            Fault::Restore(_) => backend != BackendKind::Simulation && matches!(workload, "reconfig" | "etcd-api"),
+            Fault::Action(action) => action.name == FILL_ACTION && workload == "etcd-api",
+            _ => false,
+        }
+    }
+
     /// Picks its targets of this moment. Returns them, and the fault that hits exactly these again.
     ///
     /// # Errors
@@ -123,6 +136,11 @@ impl Fault {
         active: Vec<(&'static About, &Resolved)>,
         rng: &mut ChaCha8Rng,
     ) -> Result<(Resolved, Fault), String> {
+        let own = self.kind().about();
+        if let Some((other, _)) = active.iter().find(|(other, _)| own.is_exclusive || other.is_exclusive) {
+            return Err(format!("`{}` cannot begin while `{}` is active", own.name, other.name));
+        }
+
         let hit = self.resolve(view, rng)?;
         if let Some(why) = self.conflict(&hit, &OtherFaults { names: view.names, active }) {
             return Err(why);

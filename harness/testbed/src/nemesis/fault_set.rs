@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::console::names::value_name;
 use crate::fault::{ActionFault, BackendKind, Fault, FaultKind, Targets};
-use crate::system::{System, SystemAction, SystemRef, own_fault};
+use crate::system::{FILL_ACTION, System, SystemAction, SystemRef, own_fault};
 
 /// The name of any failpoint in `kill@point`.
 const ANY_POINT: &str = "point";
@@ -60,7 +60,7 @@ impl FaultSelector {
     }
 
     /// Returns a fault that it may draw.
-    pub(crate) fn example(&self) -> Fault {
+    pub fn example(&self) -> Fault {
         match self {
             FaultSelector::On(fault) => fault.clone(),
             _ => self.kind().on_leader(&mut any_parameters()),
@@ -75,7 +75,8 @@ impl FaultSelector {
             other => return vec![other.clone()],
         };
 
-        let meant = system.actions.iter().filter(|(other, _)| name.is_none_or(|name| name == *other));
+        let meant =
+            system.actions.iter().filter(|(other, _)| name.map_or(*other != FILL_ACTION, |name| name == *other));
         let entry = |(name, action): (&String, &SystemAction)| {
             let targets = if action.on_leader && targets == Targets::One { Targets::Leader } else { targets.clone() };
             FaultSelector::On(Fault::Action(ActionFault { name: name.clone(), targets }))

@@ -146,6 +146,13 @@ impl ResolvedTest<'_> {
                 fault.check_system(system)?;
             }
 
+            if fault.disturbs(&spec.workload, backend) {
+                return Err(format!(
+                    "`{fault}` changes what the workload `{}` checks: use another workload",
+                    spec.workload
+                ));
+            }
+
             if let Some(role) = fault.role().filter(|role| !names.contains(role)) {
                 let known = if names.is_empty() { "no node has one".to_owned() } else { names.join(", ") };
                 return Err(format!(

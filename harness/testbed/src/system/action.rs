@@ -9,6 +9,9 @@ use super::{Mistake, NodeContext, System};
 /// The action that the fault `member` performs, if a system declares it.
 pub const MEMBER_ACTION: &str = "member";
 
+/// The action that makes the state large. It is performed only if it is named, since it writes beside the workload.
+pub const FILL_ACTION: &str = "fill";
+
 /// The placeholder for the address of another node. Each attempt of a call gets the next one.
 pub const OTHER_IP: &str = "{other-ip}";
 
@@ -110,10 +113,15 @@ impl NodeCall {
 }
 
 impl System {
-    /// Checks its actions and the call for its running version.
+    /// Checks its actions and its other calls.
     pub(super) fn check_actions(&self) -> Result<(), Mistake> {
         if let Some(call) = &self.running_version {
             call.check().map_err(|why| Mistake::new(&["running-version"], format!("`running-version`: {why}")))?;
+        }
+
+        if let Some(backup) = &self.backup {
+            let checked = backup.calls().try_for_each(NodeCall::check);
+            checked.map_err(|why| Mistake::new(&["backup"], format!("`backup`: {why}")))?;
         }
 
         for (name, action) in &self.actions {

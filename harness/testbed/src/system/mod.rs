@@ -27,6 +27,7 @@
 //! [`SystemRef::description`], and parses nothing again.
 
 mod action;
+mod backup;
 mod client_binding;
 mod error;
 mod fatal_lines;
@@ -80,8 +81,9 @@ use crate::packages::ImageName;
 #[cfg(test)]
 use crate::store::schema;
 
-pub use action::{MEMBER_ACTION, OTHER_IP};
+pub use action::{FILL_ACTION, MEMBER_ACTION, OTHER_IP};
 pub use action::{NodeCall, NodeRequest, SystemAction};
+pub use backup::BackupProcedure;
 pub use client_binding::ClientKind;
 pub use client_binding::LeaderDiscovery;
 pub use error::SystemError;
@@ -245,6 +247,9 @@ pub struct System {
     /// The command or request by which a running node tells its version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_version: Option<NodeCall>,
+    /// How it is backed up and restored, for the fault `restore`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupProcedure>,
     /// Nodes that differ from this description.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<NodeRole>,
@@ -461,7 +466,7 @@ pub(super) mod tests {
             System::named("raft").and_then(|raft| raft.accept(&[Bug::ZabSkipTrunc])).expect_err("it is a bug of zab");
         let message = error.to_string();
         let wanted = "system `raft` has no bug `zab-skip-trunc`; its bugs are raft-stale-read, ";
-        assert!(message.starts_with(wanted) && message.ends_with(", lease-no-extend"), "{message}");
+        assert!(message.starts_with(wanted) && message.ends_with(", lease-id-reuse"), "{message}");
     }
 
     /// Parses a small system with these further lines.

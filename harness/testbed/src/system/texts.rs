@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::action::SystemAction;
-use super::{NodeCall, NodeRequest, System, secrets};
+use super::{BackupProcedure, NodeCall, NodeRequest, System, secrets};
 
 /// The texts of a description, to be changed.
 pub(super) struct NodeTexts<'a> {
@@ -22,6 +22,7 @@ impl System {
         let releases = self.upgrade.iter().chain(&self.downgrade);
         let releases = releases.flat_map(|release| [&release.command].into_iter().chain(&release.beside));
         let joining = self.actions.values().map(|action| &action.joining);
+        let joining = joining.chain(self.backup.iter().map(|backup| &backup.arguments));
         own.into_iter().chain(&self.args).chain(roles).chain(releases).chain(joining).flatten()
     }
 
@@ -36,7 +37,8 @@ impl System {
 
     /// Returns the texts of all calls to a node.
     pub(super) fn call_texts(&self) -> impl Iterator<Item = &String> + Clone {
-        self.actions.values().flat_map(SystemAction::calls).chain(&self.running_version).flat_map(NodeCall::texts)
+        let others = self.backup.iter().flat_map(BackupProcedure::calls).chain(&self.running_version);
+        self.actions.values().flat_map(SystemAction::calls).chain(others).flat_map(NodeCall::texts)
     }
 
     /// Returns the arguments of the commands that run outside the nodes.
@@ -89,6 +91,10 @@ impl System {
         for SystemAction { run, check, undo, check_undone, joining, .. } in self.actions.values_mut() {
             calls.extend([run].into_iter().chain(check).chain(undo).chain(check_undone));
             others.extend(joining);
+        }
+        if let Some(BackupProcedure { ready, save, restore, arguments }) = &mut self.backup {
+            calls.extend([save].into_iter().chain(ready).chain(restore));
+            others.extend(arguments);
         }
         for call in calls {
             match call {

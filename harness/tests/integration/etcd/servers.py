@@ -232,6 +232,34 @@ def a_backup_of_etcd_is_restored(cluster):
     restore_between(cluster, server)
 
 
+def a_directory_in_which_etcd_has_run_is_refused(cluster):
+    server, cluster.server = cluster.server, "etcd"
+    cluster.start(1)
+    cluster.put(1, "key")
+    cluster.kill(1)
+
+    cluster.server = server
+    cluster.launch(1)
+    assert "etcd has run in" in cluster.end_of(1)
+
+
+def a_cluster_keeps_its_id_until_it_is_restored(cluster):
+    def started(*options):
+        cluster.start(2, *options)
+        (shared,) = {cluster.put(number, "key")["header"]["cluster_id"] for number in cluster.members}
+        return shared
+
+    first = started()
+    cluster.etcdctl(1, "snapshot", "save", cluster.folder / "backup")
+    for number in cluster.members:
+        cluster.kill(number)
+    assert started() == first
+
+    for number in cluster.members:
+        cluster.wipe(number)
+    assert started(f"--restore={cluster.folder / 'backup'}") != first
+
+
 def a_member_without_the_backup_of_the_others_stops(cluster):
     cluster.start(1)
     cluster.put(1, "key", "saved")

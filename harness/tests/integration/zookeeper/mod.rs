@@ -51,6 +51,7 @@ as_zookeeper! {
     new_members_take_over_the_data,
     a_replacement_can_have_another_address,
     only_the_super_user_changes_members,
+    logins_by_digest_can_be_forbidden,
     a_change_without_a_new_quorum_is_refused,
     lists_are_enforced_after_a_restart,
     a_server_without_a_quorum_serves_reads,
@@ -84,6 +85,7 @@ only_here! {
     a_directory_knows_its_member_and_its_voters,
     data_of_another_ensemble_are_refused,
     a_reconfigured_ensemble_can_move,
+    a_member_that_has_lost_its_disk_elects_no_laggard,
 }
 
 #[test]

@@ -113,6 +113,32 @@ def data_of_another_ensemble_are_refused(ensemble):
     assert "belong to different ensembles" in ensemble.refusal(2)
 
 
+def a_member_that_has_lost_its_disk_elects_no_laggard(ensemble):
+    ensemble.start(3)
+    lagging = ensemble.leader()
+    whole, emptied = {1, 2, 3} - {lagging}
+    ensemble.kill(lagging)
+    writer = ensemble.client(whole)
+    writer.retry(writer.ensure_path, "/acknowledged")
+
+    ensemble.kill(whole)
+    ensemble.wipe(emptied)
+    ensemble.configure(emptied, *map(ensemble.line, (1, 2, 3)))
+    ensemble.launch(emptied)
+    ensemble.launch(lagging)
+    until("it abstains", lambda: "does not vote" in ensemble.log(emptied))
+
+    ensemble.launch(whole)
+    reader = ensemble.client(emptied)
+    assert reader.retry(reader.exists, "/acknowledged")
+
+
+def logins_by_digest_can_be_forbidden(ensemble):
+    ensemble.start(1, "DigestAuthenticationProvider.enabled=false")
+    with raises(exceptions.AuthFailedError):
+        ensemble.client(1).add_auth("digest", "ann:word")
+
+
 def only_the_super_user_changes_members(ensemble):
     ensemble.start(3)
     with raises(exceptions.NoAuthError):
@@ -245,7 +271,11 @@ def clients_with_tls_are_known_by_their_certificates(ensemble):
         f"ssl.keyStore.location={store}",
         f"ssl.trustStore.location={trusted}",
         "ssl.trustStore.type=PEM",
+        "ssl.enabledProtocols=TLSv1.2",
     )
+    newer = ["openssl", "s_client", "-tls1_3", "-connect", ensemble.hosts(9)]
+    assert "Cipher is (NONE)" in subprocess.run(newer, input="", capture_output=True, text=True, check=False).stdout
+
     secure = ensemble.client(9, use_ssl=True, ca=authority, **certify("ann", *signed))
     secure.create("/secret", acl=[make_acl("auth", "", all=True)])
     assert secure.get_acls("/secret")[0] == [make_acl("x509", "1.2.840.113549.1.9.1=#1603614062,CN=ann", all=True)]

@@ -19,6 +19,7 @@ pub(super) const RAFT: ReplicaInfo = ReplicaInfo {
         Bug::WatchSkipCompacted,
         Bug::LeaseOldLeader,
         Bug::LeaseNoExtend,
+        Bug::LeaseIdReuse,
     ],
     failpoints: &[
         Failpoint::RaftVoted,

@@ -152,5 +152,9 @@ pub enum Bug {
     ConsulStaleFallback,
     /// Servers do not compare checksums of ephemeral instances, so a change that one has missed never reaches it
     NacosNoVerify,
+    /// A cluster that was restored from a backup gives out the lease ids of the old one again
+    ///
+    /// An id consists of the node, its count of starts and its count of requests, which a restore begins anew.
+    LeaseIdReuse,
 }
 }

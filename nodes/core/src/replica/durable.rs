@@ -51,3 +51,10 @@ pub trait Pieces: Debug + Send + Sync {
     /// Encodes the pieces lazily, in order.
     fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_>;
 }
+
+/// Pieces that were read from a log.
+impl Pieces for Vec<Bytes> {
+    fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_> {
+        Box::new(self.iter().cloned())
+    }
+}

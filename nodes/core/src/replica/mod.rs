@@ -193,6 +193,9 @@ impl ReplicaEvent {
     }
 }
 
+/// A value that a replica has discarded, and that may take long to free.
+pub type Garbage = Box<dyn std::any::Any + Send>;
+
 /// A protocol's state machine.
 pub trait Replica: Sized + Debug + Send + 'static {
     /// The replica's number, peers, timeouts, seed and planted bugs.
@@ -209,6 +212,13 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// Set if members change while it runs. The driver then accepts peers that it was not told of, and asks for
     /// [`Replica::take_addresses`].
     const HAS_CHANGING_MEMBERS: bool = false;
+
+    /// Set if a member that has lost its disk can come back by [`Replica::rejoin`], and need not be replaced.
+    const CAN_REJOIN: bool = false;
+
+    /// Tells the replica that its member may have had another disk. It must cast no vote until it has the history of a
+    /// leader that the others have elected.
+    fn rejoin(&mut self) {}
 
     /// Checks that a log was written for a replica with this configuration.
     ///
@@ -237,6 +247,11 @@ pub trait Replica: Sized + Debug + Send + 'static {
     /// Takes the addresses, as `host:port`, of the peers that are new or have moved since the last call. Those of
     /// one peer are tried in turn.
     fn take_addresses(&mut self) -> Vec<(NodeId, Vec<String>)> {
+        Vec::new()
+    }
+
+    /// Takes what the last step has discarded. The driver frees it on another thread.
+    fn take_garbage(&mut self) -> Vec<Garbage> {
         Vec::new()
     }
 

@@ -18,3 +18,11 @@ pub(crate) fn spawn_in<T: Send + 'static>(
 ) -> AbortHandle {
     set.spawn(future.boxed())
 }
+
+/// Frees a value on another thread.
+pub fn discard(garbage: crate::replica::Garbage) {
+    // While the process ends, there may be no runtime any more.
+    if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        runtime.spawn_blocking(move || drop(garbage));
+    }
+}

@@ -4,15 +4,18 @@
 //! buckets are those of etcd's packages `mvcc` and `lease`.
 
 mod bolt;
+mod directory;
 
 use std::io::{self, Write};
 
+use grudge_nodes_core::replica::replicated_log::Position;
 use grudge_nodes_raft::kv::api::KvPair;
 use grudge_nodes_raft::kv::{KvState, Revision, StateBuilder, StoredVersion};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
 use self::bolt::{BoltReader, BoltWriter, Layout, Pair};
+pub use self::directory::has_served;
 use super::api::mvccpb::KeyValue;
 use super::convert::key_value;
 
@@ -25,6 +28,8 @@ const AUTH: &str = "auth";
 const EMPTY_BUCKETS: [&str; 7] = ["alarm", AUTH, "authRoles", "authUsers", "cluster", "members", "members_removed"];
 /// The keys with the revision of the last compaction in [`META`], in order.
 const COMPACTION_KEYS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
+/// The key in [`META`] with the index and the term that the log had reached. etcd ignores it.
+const POSITION_KEY: &str = "zGrudgePosition";
 /// The last byte of the revision of a deletion.
 const TOMBSTONE: u8 = b't';
 /// The length of the checksum. A database without one is a multiple of [`SECTOR_BYTES`] long.
@@ -57,17 +62,18 @@ pub enum BackupError {
 /// A backup that is ready to be written.
 pub(crate) struct Backup<'a> {
     state: &'a KvState,
+    position: Position,
     /// All versions, by revision.
     versions: Vec<StoredVersion>,
     layout: Layout,
 }
 
 impl Backup<'_> {
-    pub(crate) fn of(state: &KvState) -> Backup<'_> {
+    pub(crate) fn of(state: &KvState, position: Position) -> Backup<'_> {
         let mut versions: Vec<StoredVersion> = state.versions().collect();
         versions.sort_unstable_by_key(|version| version.at);
 
-        let mut backup = Backup { state, versions, layout: Layout::default() };
+        let mut backup = Backup { state, position, versions, layout: Layout::default() };
         (_, backup.layout) = backup.write_database(io::sink()).expect("a sink takes everything");
         backup
     }
@@ -94,7 +100,8 @@ impl Backup<'_> {
 
         let compacted = Revision { main: self.state.compacted(), sub: 0 };
         let compaction = COMPACTION_KEYS.into_iter().filter(|_| compacted.main > 0);
-        writer.bucket(META, compaction.map(|key| (key.into(), encode_revision(compacted))))?;
+        let position = (POSITION_KEY.into(), format!("{} {}", self.position.index, self.position.term).into());
+        writer.bucket(META, compaction.map(|key| (key.into(), encode_revision(compacted))).chain([position]))?;
 
         EMPTY_BUCKETS.into_iter().try_for_each(|name| writer.bucket(name, std::iter::empty()))?;
         writer.finish()
@@ -117,6 +124,17 @@ pub fn read(mut file: &[u8]) -> Result<KvState, BackupError> {
         return Err(BackupError::Authentication);
     }
     read_state(&database).ok_or(BackupError::Malformed)
+}
+
+/// Returns the position that the log had reached when this store wrote a backup. Other backups have none.
+pub fn position(file: &[u8]) -> Option<Position> {
+    let meta = BoltReader::open(file)?.bucket(META)?;
+    let (_, text) = meta.into_iter().find(|(key, _)| *key == POSITION_KEY.as_bytes())?;
+    let (index, term) = str::from_utf8(text).ok()?.split_once(' ')?;
+
+    // A number that no log can have reached would overflow later.
+    let number = |text: &str| text.parse().ok().filter(|number| *number < 1 << 47);
+    Some(Position { index: number(index)?, term: number(term)? })
 }
 
 fn read_state(database: &BoltReader<'_>) -> Option<KvState> {

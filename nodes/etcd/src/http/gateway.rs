@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 
 use super::transcode::{to_json, to_protobuf};
 use super::{JSON, of_json, refusal, response};
-use crate::service::EtcdService;
+use crate::service::{EtcdService, convert_beside};
 use crate::services::{self, PREFIX_BYTES, refuse_auth};
 
 /// The largest request. Base64 makes a value a third longer.
@@ -171,17 +171,6 @@ fn http_status(code: Code) -> StatusCode {
     }
 }
 
-/// Runs the conversion of a message of this length.
-async fn convert<T: Send + 'static>(
-    length: usize,
-    work: impl FnOnce() -> Result<T, Status> + Send + 'static,
-) -> Result<T, Status> {
-    if length <= MAX_INLINE_BYTES {
-        return work();
-    }
-    tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?
-}
-
 /// The objects in the body of a request.
 struct JsonRequests {
     body: Body,
@@ -218,7 +207,7 @@ impl JsonRequests {
             message[1..PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
             Ok(Some(message.into()))
         };
-        convert(length, parse).await
+        convert_beside(length > MAX_INLINE_BYTES, parse).await
     }
 }
 
@@ -300,7 +289,7 @@ impl GrpcResponses {
             text.extend(end.bytes());
             Ok(Some(Bytes::from_owner(Printed { text, _room })))
         };
-        convert(length, print).await
+        convert_beside(length > MAX_INLINE_BYTES, print).await
     }
 
     /// Reads until the buffer has this length. Returns false if the body ends before.
@@ -311,9 +300,6 @@ impl GrpcResponses {
             let Some(frame) = self.body.frame().await.transpose()? else { return Ok(false) };
             frame.trailers_ref().map_or(Ok(()), check)?;
             self.buffer.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
-
-            // The parts of a large response are always ready, and would keep the replica from its thread.
-            tokio::task::coop::consume_budget().await;
         }
         Ok(true)
     }

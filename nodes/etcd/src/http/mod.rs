@@ -35,7 +35,13 @@ pub(super) async fn respond(service: Arc<EtcdService>, request: Request<Body>) -
         "/version" | "/health" | "/metrics" if ![Method::GET, Method::HEAD].contains(request.method()) => {
             refusal(StatusCode::METHOD_NOT_ALLOWED)
         }
-        "/version" => of_json(StatusCode::OK, &json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION })),
+        "/version" => {
+            let release = env!("CARGO_PKG_VERSION");
+            of_json(
+                StatusCode::OK,
+                &json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION, "grudge": release }),
+            )
+        }
         "/health" => health(&service).await,
         "/metrics" => match service.replica_status().await {
             Ok((header, status)) => response(StatusCode::OK, metrics::CONTENT_TYPE, metrics::render(header, &status)),

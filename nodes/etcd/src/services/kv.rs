@@ -2,7 +2,7 @@
 //! that tonic allocates for each call, and lets a large response share the memory of the store.
 
 use bytes::{Buf, Bytes, BytesMut};
-use grudge_nodes_raft::kv::api::{AdminRequest, Error, KvRequest, KvResponse, MAX_REQUEST_BYTES};
+use grudge_nodes_raft::kv::api::{AdminRequest, Error, KvRequest, KvResponse, MAX_REQUEST_BYTES, OpResponse};
 use http::Response;
 use http_body_util::BodyExt;
 use prost::Message;
@@ -10,12 +10,12 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::large::{PREFIX_BYTES, respond, respond_small};
+use super::large::{PREFIX_BYTES, respond, respond_whole};
 use crate::api::etcdserverpb::response_op::Response::{ResponseDeleteRange, ResponseRange, ResponseTxn};
 use crate::api::etcdserverpb::{self as wire, kv_server};
 use crate::convert;
 use crate::error::status;
-use crate::service::{EtcdService, mismatch};
+use crate::service::{EtcdService, FEW_ITEMS, convert_beside, mismatch};
 
 /// The largest message: a request, and the overhead that etcd allows for gRPC.
 const MAX_MESSAGE_BYTES: usize = MAX_REQUEST_BYTES + (512 << 10);
@@ -39,15 +39,22 @@ impl EtcdService {
         let message = read_message(body).await?;
         let _permit = if method == "Range" { None } else { Some(self.admit(message.len()).await) };
 
-        match self.ask(parse(message)?).await? {
-            (header, KvResponse::Range(it)) => respond(ResponseRange(convert::range_response(header, it))),
-            (header, KvResponse::Put(it)) => Ok(respond_small(&convert::put_response(header, it))),
-            (header, KvResponse::Txn(it)) => respond(ResponseTxn(convert::txn_response(header, it))),
-            (header, KvResponse::DeleteRange(it)) => {
-                respond(ResponseDeleteRange(convert::delete_range_response(header, it)))
-            }
-            (_, other) => Err(mismatch(&other)),
-        }
+        let (header, response) = self.ask(parse(message)?).await?;
+        let pairs = match &response {
+            KvResponse::Range(it) => it.kvs.len(),
+            KvResponse::DeleteRange(it) => it.prev_kvs.len(),
+            KvResponse::Txn(it) => it.responses.iter().map(count_pairs).sum(),
+            _ => 0,
+        };
+
+        let encode = move || match response {
+            KvResponse::Range(it) => respond(ResponseRange(convert::range_response(header, it))),
+            KvResponse::Put(it) => Ok(respond_whole(&convert::put_response(header, it))),
+            KvResponse::Txn(it) => respond(ResponseTxn(convert::txn_response(header, it))),
+            KvResponse::DeleteRange(it) => respond(ResponseDeleteRange(convert::delete_range_response(header, it))),
+            other => Err(mismatch(&other)),
+        };
+        convert_beside(pairs > FEW_ITEMS, encode).await
     }
 
     async fn compact(&self, request: wire::CompactionRequest) -> Result<Response<Body>, Status> {
@@ -55,12 +62,21 @@ impl EtcdService {
         if request.physical {
             self.administer(AdminRequest::Purge).await?;
         }
-        Ok(respond_small(&wire::CompactionResponse { header: Some(header) }))
+        Ok(respond_whole(&wire::CompactionResponse { header: Some(header) }))
+    }
+}
+
+fn count_pairs(response: &OpResponse) -> usize {
+    match response {
+        OpResponse::Range(it) => it.kvs.len(),
+        OpResponse::Put(_) => 1,
+        OpResponse::DeleteRange(it) => it.prev_kvs.len(),
+        OpResponse::Txn(it) => it.responses.iter().map(count_pairs).sum(),
     }
 }
 
 /// Reads the one message of a call.
-async fn read_message(mut body: Body) -> Result<Bytes, Status> {
+pub(super) async fn read_message(mut body: Body) -> Result<Bytes, Status> {
     // Most messages come in one frame, and need no copy.
     let mut first = Bytes::new();
     let mut joined = BytesMut::new();
@@ -145,7 +161,7 @@ fn nested_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
+pub(super) fn decode<T: Message + Default>(message: Bytes) -> Result<T, Status> {
     // Decoding from a slice copies the keys, which would otherwise keep the connection's whole buffer alive.
     T::decode(&message[..]).map_err(|error| Status::internal(format!("grpc: error unmarshalling request: {error}")))
 }

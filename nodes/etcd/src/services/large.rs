@@ -8,7 +8,8 @@ use std::iter::{from_fn, once};
 use std::mem::take;
 
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
+use grudge_nodes_core::runtime::tasks;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response};
 use http_body_util::StreamBody;
@@ -24,9 +25,15 @@ use crate::api::mvccpb::KeyValue;
 
 /// The size of a response that counts as large, and of its chunks. Larger values are not copied.
 const CHUNK: usize = 16 << 10;
+/// The number of chunks that are encoded on the replica's thread, and in each later batch.
+const FIRST_CHUNKS: usize = 8;
+const CHUNKS_PER_BATCH: usize = 32;
 
 /// The length of gRPC's prefix of a message: a flag for compression, and the length.
 pub(crate) const PREFIX_BYTES: usize = 5;
+
+/// The bytes of a message, which are encoded when they are taken.
+pub(super) type Chunks = Box<dyn Iterator<Item = Bytes> + Send>;
 
 /// Returns the response that has this message.
 pub(super) fn respond(message: AnyResponse) -> Result<Response<Body>, Status> {
@@ -38,16 +45,16 @@ pub(super) fn respond(message: AnyResponse) -> Result<Response<Body>, Status> {
     };
 
     match message {
-        AnyResponse::ResponseRange(it) if length <= CHUNK => Ok(respond_small(&it)),
-        AnyResponse::ResponseDeleteRange(it) if length <= CHUNK => Ok(respond_small(&it)),
-        AnyResponse::ResponseTxn(it) if length <= CHUNK => Ok(respond_small(&it)),
-        large => Ok(response_of(chunks(once(prefix(length)?).chain(parts(large))))),
+        AnyResponse::ResponseRange(it) if length <= CHUNK => Ok(respond_whole(&it)),
+        AnyResponse::ResponseDeleteRange(it) if length <= CHUNK => Ok(respond_whole(&it)),
+        AnyResponse::ResponseTxn(it) if length <= CHUNK => Ok(respond_whole(&it)),
+        large => Ok(response_of(paced(Box::new(chunks(once(prefix(length)?).chain(parts(large))))))),
     }
 }
 
 /// Returns the response that has this message, encoded as a whole.
-pub(super) fn respond_small(message: &impl Message) -> Response<Body> {
-    response_of(once(prefixed(message)))
+pub(super) fn respond_whole(message: &impl Message) -> Response<Body> {
+    response_of(stream::iter([prefixed(message)]))
 }
 
 fn prefix(length: usize) -> Result<Bytes, Status> {
@@ -56,7 +63,7 @@ fn prefix(length: usize) -> Result<Bytes, Status> {
 }
 
 /// Encodes a message of a stream of watches lazily, with its prefix.
-pub(super) fn watch_chunks(mut message: WatchResponse) -> Result<Box<dyn Iterator<Item = Bytes> + Send>, Status> {
+pub(super) fn watch_chunks(mut message: WatchResponse) -> Result<Chunks, Status> {
     let length = message.encoded_len();
     if length <= CHUNK {
         return Ok(Box::new(once(prefixed(&message))));
@@ -82,9 +89,9 @@ fn prefixed(message: &impl Message) -> Bytes {
 }
 
 /// Returns a response with these bytes, and the status of success after them.
-fn response_of(bytes: impl Iterator<Item = Bytes> + Send + 'static) -> Response<Body> {
+fn response_of(bytes: impl Stream<Item = Bytes> + Send + 'static) -> Response<Body> {
     let ok = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
-    response_with(futures::stream::iter(bytes.map(Frame::data).chain([Frame::trailers(ok)])))
+    response_with(bytes.map(Frame::data).chain(stream::iter([Frame::trailers(ok)])))
 }
 
 /// Returns a response with these frames.
@@ -92,6 +99,34 @@ pub(super) fn response_with(frames: impl Stream<Item = Frame<Bytes>> + Send + 's
     let mut response = Response::new(Body::new(StreamBody::new(frames.map(Ok::<_, Infallible>))));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     response
+}
+
+/// Takes the first chunks of a message at once, and the rest on another thread, which also frees the message.
+pub(super) fn paced(mut chunks: Chunks) -> impl Stream<Item = Bytes> {
+    let first = Vec::from_iter(chunks.by_ref().take(FIRST_CHUNKS));
+    let rest = Unsent(Some(chunks).filter(|_| first.len() == FIRST_CHUNKS));
+
+    let batches = stream::unfold(rest, async |mut rest: Unsent| {
+        let mut chunks = rest.0.take()?;
+        let next_batch = move || {
+            let batch = Vec::from_iter(chunks.by_ref().take(CHUNKS_PER_BATCH));
+            let rest = Unsent(Some(chunks).filter(|_| batch.len() == CHUNKS_PER_BATCH));
+            (stream::iter(batch), rest)
+        };
+        tokio::task::spawn_blocking(next_batch).await.ok()
+    });
+    stream::iter(first).chain(batches.flatten())
+}
+
+/// The rest of a large message. If its client leaves, it is freed on another thread.
+struct Unsent(Option<Chunks>);
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        if let Some(chunks) = self.0.take() {
+            tasks::discard(Box::new(chunks));
+        }
+    }
 }
 
 /// Joins small parts into chunks. A part that is larger than a chunk passes through without a copy.
@@ -107,13 +142,13 @@ fn chunks(parts: impl Iterator<Item = Bytes>) -> impl Iterator<Item = Bytes> {
 }
 
 /// Encodes a message lazily, in parts. The numbers are those of the fields in `etcd.proto`.
-fn parts(message: AnyResponse) -> Box<dyn Iterator<Item = Bytes> + Send> {
+fn parts(message: AnyResponse) -> Chunks {
     match message {
         AnyResponse::ResponseRange(mut it) => Box::new(pairs(2, take(&mut it.kvs)).chain([whole(&it)])),
         AnyResponse::ResponseDeleteRange(mut it) => Box::new(pairs(3, take(&mut it.prev_kvs)).chain([whole(&it)])),
         AnyResponse::ResponsePut(it) => Box::new(once(whole(&it))),
         AnyResponse::ResponseTxn(mut it) => {
-            let nested = take(&mut it.responses).into_iter().filter_map(|op| op.response).flat_map(|response| {
+            let nested = take(&mut it.responses).into_iter().filter_map(|op| op.response).map(|response| {
                 // Each response lies in a field of a `ResponseOp`, so two field headers precede it.
                 let inner = match &response {
                     AnyResponse::ResponseRange(it) => field(1, it.encoded_len()),
@@ -123,7 +158,9 @@ fn parts(message: AnyResponse) -> Box<dyn Iterator<Item = Bytes> + Send> {
                 };
                 [field(3, response.encoded_len()), inner].into_iter().chain(parts(response))
             });
-            Box::new(nested.chain([whole(&it)]))
+
+            // The lengths take as long as the lists are, and are computed now and not while the response is sent.
+            Box::new(Vec::from_iter(nested).into_iter().flatten().chain([whole(&it)]))
         }
     }
 }

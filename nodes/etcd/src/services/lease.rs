@@ -7,15 +7,30 @@ use grudge_nodes_core::runtime::tasks;
 use grudge_nodes_raft::kv::api::{KvRequest, KvResponse};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::etcdserverpb as wire;
-use crate::service::{EtcdService, GrpcResult, mismatch};
+use super::kv::{decode, read_message};
+use super::large::respond_whole;
+use crate::api::etcdserverpb::{self as wire, lease_server::Lease};
+use crate::service::{EtcdService, FEW_ITEMS, GrpcResult, convert_beside, mismatch};
 
 /// Capacity of the queue of keep-alive answers to a client.
 const KEEP_ALIVE_QUEUE: usize = 16;
 
 impl EtcdService {
+    /// Answers a call whose response is a list of any length, which tonic would encode on the replica's thread.
+    pub(super) async fn call_lease_list(&self, method: &str, body: Body) -> Result<http::Response<Body>, Status> {
+        let message = read_message(body).await?;
+        if method == "LeaseLeases" {
+            let response = self.lease_leases(Request::new(decode(message)?)).await?.into_inner();
+            convert_beside(response.leases.len() > FEW_ITEMS, move || Ok(respond_whole(&response))).await
+        } else {
+            let response = self.lease_time_to_live(Request::new(decode(message)?)).await?.into_inner();
+            convert_beside(response.keys.len() > FEW_ITEMS, move || Ok(respond_whole(&response))).await
+        }
+    }
+
     async fn keep_alive(&self, id: i64) -> Result<wire::LeaseKeepAliveResponse, Status> {
         match self.ask(KvRequest::LeaseKeepAlive { id }).await? {
             (header, KvResponse::LeaseKeepAlive { id, ttl }) => {
@@ -27,7 +42,7 @@ impl EtcdService {
 }
 
 #[tonic::async_trait]
-impl wire::lease_server::Lease for EtcdService {
+impl Lease for EtcdService {
     async fn lease_grant(&self, call: Request<wire::LeaseGrantRequest>) -> GrpcResult<wire::LeaseGrantResponse> {
         let wire::LeaseGrantRequest { ttl, id } = call.into_inner();
         match self.ask(KvRequest::LeaseGrant { id, ttl }).await? {

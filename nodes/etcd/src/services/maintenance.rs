@@ -4,6 +4,7 @@ use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grudge_nodes_core::replica::replicated_log::Position;
 use grudge_nodes_core::replica::roster::MemberId;
 use grudge_nodes_raft::kv::KvState;
 use grudge_nodes_raft::kv::api::{AdminRequest, AdminResponse, Alarm, AlarmKind, Error};
@@ -52,8 +53,8 @@ impl StateCopy {
         spawn_blocking(hash).await.map_err(|_| Status::internal("etcdserver: the hash has failed"))
     }
 
-    fn send_backup(self, parts: mpsc::Sender<SnapshotPart>) -> io::Result<()> {
-        let backup = Backup::of(&self.state);
+    fn send_backup(self, position: Position, parts: mpsc::Sender<SnapshotPart>) -> io::Result<()> {
+        let backup = Backup::of(&self.state, position);
         let sender = BlobSender { header: self.header, remaining: backup.size(), parts };
         backup.write(BufWriter::with_capacity(BLOB_BYTES, sender))
     }
@@ -173,10 +174,12 @@ impl wire::maintenance_server::Maintenance for EtcdService {
         // A backup lasts as long as its client likes, so no further one waits for it.
         let too_many = |_| Status::resource_exhausted("etcdserver: too many snapshots are being sent");
         let copy = self.copy_state(Arc::clone(&self.backups).try_acquire_owned().map_err(too_many)?).await?;
+        let (_, replica) = self.replica_status().await?;
+        let position = Position { index: replica.applied_index, term: replica.term };
         let (parts, stream) = mpsc::channel(4);
 
         // It fails only if the client has gone.
-        spawn_blocking(move || copy.send_backup(parts));
+        spawn_blocking(move || copy.send_backup(position, parts));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 

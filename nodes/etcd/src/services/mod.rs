@@ -85,6 +85,9 @@ async fn route(service: Arc<EtcdService>, call: Request<Body>) -> Response<Body>
             return service.call_watch(call.into_body()).await.unwrap_or_else(Status::into_http);
         }
         watch_server::SERVICE_NAME => return unknown_method(name, method).into_http(),
+        lease_server::SERVICE_NAME if matches!(method, "LeaseLeases" | "LeaseTimeToLive") => {
+            return service.call_lease_list(method, call.into_body()).await.unwrap_or_else(Status::into_http);
+        }
         lease_server::SERVICE_NAME => lease_server::LeaseServer::from_arc(service).call(call),
         cluster_server::SERVICE_NAME => cluster_server::ClusterServer::from_arc(service).call(call),
         maintenance_server::SERVICE_NAME => maintenance_server::MaintenanceServer::from_arc(service).call(call),

@@ -21,21 +21,21 @@ use tonic::codec::Codec;
 use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::large::{response_with, watch_chunks};
+use super::large::{Chunks, paced, response_with, watch_chunks};
 use crate::api::etcdserverpb::watch_create_request::FilterType;
 use crate::api::etcdserverpb::watch_request::RequestUnion;
 use crate::api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::api::mvccpb::{Event, event::EventType};
 use crate::convert::key_value;
 use crate::error::{status, stopped};
-use crate::service::{EtcdService, mismatch};
+use crate::service::{EtcdService, FEW_ITEMS, convert_beside, mismatch};
 
 /// The interval of the notifications that `progress_notify` asks for, as in etcd.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(600);
 /// The id in a response that concerns no single watch.
 const NO_WATCH: i64 = -1;
 
-type Outgoing = Result<WatchResponse, Status>;
+type Outgoing = Result<Chunks, Status>;
 
 impl EtcdService {
     /// Opens a stream. Its responses are encoded while they are sent, since one revision can have any size.
@@ -59,8 +59,8 @@ impl EtcdService {
             }
         });
 
-        let frames = |message: Outgoing| match message.and_then(watch_chunks) {
-            Ok(chunks) => stream::iter(chunks.map(Frame::data)).boxed(),
+        let frames = |message: Outgoing| match message {
+            Ok(chunks) => paced(chunks).map(Frame::data).boxed(),
             Err(status) => stream::iter([Frame::trailers(super::trailers(&status))]).boxed(),
         };
         Ok(response_with(ReceiverStream::new(stream).flat_map(frames)))
@@ -106,8 +106,12 @@ impl EtcdService {
         let KvResponse::Watch(response) = reply.response else { return Err(mismatch(&reply.response)) };
         let acknowledgement = matches!(response, StreamResponse::Events { .. }).then_some(StreamRequest::Acknowledge);
 
-        for message in messages(response) {
-            let message = WatchResponse { header: Some(self.header(reply.header)), ..message };
+        let header = Some(self.header(reply.header));
+        let is_large = matches!(&response, StreamResponse::Events { events, .. } if events.len() > FEW_ITEMS);
+        let encode =
+            move || messages(response).into_iter().map(|it| watch_chunks(WatchResponse { header, ..it })).collect();
+
+        for message in convert_beside::<Vec<Chunks>>(is_large, encode).await? {
             responses.send(Ok(message)).await.map_err(|_| Status::cancelled("the client has gone"))?;
         }
         Ok(acknowledgement)

@@ -149,9 +149,12 @@ impl RevisionFilter {
     /// Returns true if a pair passes.
     #[must_use]
     pub fn admits(&self, pair: &KvPair) -> bool {
+        self.admits_revisions(pair.create_revision, pair.mod_revision)
+    }
+
+    pub(super) fn admits_revisions(&self, created: i64, modified: i64) -> bool {
         let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
-        within(pair.mod_revision, self.min_mod, self.max_mod)
-            && within(pair.create_revision, self.min_create, self.max_create)
+        within(modified, self.min_mod, self.max_mod) && within(created, self.min_create, self.max_create)
     }
 }
 
@@ -392,6 +395,8 @@ pub enum KvRequest {
 /// The header of each response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KvHeader {
+    /// The random id of the cluster, if it has one.
+    pub cluster_id: Option<u64>,
     /// The replica that answers.
     pub member: NodeId,
     /// The member that it is; 0 while it asks to join.

@@ -6,7 +6,8 @@ use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::MemberId;
 use serde::{Deserialize, Serialize};
 
-use super::api::{Alarm, KvDeleteRequest, KvPutRequest, KvTxnRequest, MemberProfile};
+use super::api::{Alarm, KvDeleteRequest, KvPutRequest, KvTxnRequest, MemberProfile, TxnOp};
+use super::mvcc::{Search, Survey};
 
 /// An upper bound on the bytes that follow the value in an encoded put.
 const AFTER_VALUE: usize = 16;
@@ -41,7 +42,30 @@ pub(crate) enum Operation {
     Publish(MemberId, MemberProfile),
 }
 
+fn add_searches<'a>(request: &'a KvTxnRequest, searches: &mut Vec<Search<'a>>) {
+    searches.extend(request.compare.iter().flat_map(|it| [Search::Breaking(it), Search::Existing(&it.span)]));
+
+    for op in request.success.iter().chain(&request.failure) {
+        match op {
+            TxnOp::DeleteRange(delete) => searches.push(Search::Existing(&delete.span)),
+            TxnOp::Txn(inner) => add_searches(inner, searches),
+            TxnOp::Range(_) | TxnOp::Put(_) => {}
+        }
+    }
+}
+
 impl Operation {
+    /// Returns the searches by which it may be decided.
+    pub(crate) fn searches(&self) -> Vec<Search<'_>> {
+        let mut searches = Vec::new();
+        match self {
+            Operation::DeleteRange(delete) => searches.push(Search::Existing(&delete.span)),
+            Operation::Txn(request) => add_searches(request, &mut searches),
+            _ => {}
+        }
+        searches
+    }
+
     /// Returns true if it is refused while the store has no space.
     pub(crate) fn takes_space(&self) -> bool {
         match self {
@@ -56,6 +80,11 @@ impl Command {
     /// Encodes the command as the data of an entry.
     pub fn encode(&self) -> Bytes {
         encoding::encode(self)
+    }
+
+    /// Decodes the surveys of an entry. They follow its command, where earlier releases do not look.
+    pub(crate) fn surveys_in(bytes: &[u8]) -> Vec<Survey> {
+        postcard::take_from_bytes::<Command>(bytes).and_then(|(_, rest)| postcard::from_bytes(rest)).unwrap_or_default()
     }
 
     /// Decodes an entry. A value that is most of it shares its memory, since the log and the store keep both.

@@ -11,6 +11,7 @@ use grudge_nodes_core::storage::snapshot::PIECE_BYTES;
 
 use super::HistoryLimit;
 use super::api::MemberProfile;
+use super::work::{PIECE, WRITE};
 
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
@@ -94,6 +95,16 @@ impl BatchScale {
     /// Returns the size of a batch that has this one by default.
     pub(super) fn of(self, usual: usize) -> usize {
         (usual as u64 * self.piece_bytes as u64 / PIECE_BYTES as u64).max(1) as usize
+    }
+
+    /// Returns the work of one piece. With less than the minimum, ordinary requests would time out.
+    pub(super) fn piece(self) -> usize {
+        self.of(PIECE).max(PIECE / 16)
+    }
+
+    /// Returns the most keys that a request reads or deletes without being large.
+    pub(super) fn few_keys(self) -> usize {
+        self.of(PIECE / WRITE)
     }
 }
 

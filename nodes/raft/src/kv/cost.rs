@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::api::{Error, KeySpan, KvTxnRequest, TxnOp};
 use super::mvcc::{Mvcc, VERSION_OVERHEAD};
 use super::txn::{self, TxnPlan, TxnStep};
+use super::work::Meter;
 use super::write_set::end;
 
 /// The size of the pairs that a transaction may look at for the third time or more often.
@@ -35,15 +36,19 @@ struct Looks<'a> {
 }
 
 /// Evaluates the conditions of a transaction, unless they or the chosen operations cost too much.
-pub(super) fn bounded_plan<'a>(store: &Mvcc, request: &'a KvTxnRequest) -> Result<TxnPlan<'a>, Error> {
+pub(super) async fn bounded_plan<'a>(
+    store: &Mvcc,
+    request: &'a KvTxnRequest,
+    meter: &Meter,
+) -> Result<TxnPlan<'a>, Error> {
     let mut conditions = Looks::default();
     conditions.add_conditions(request);
-    conditions.check(store)?;
+    conditions.check(store, meter).await?;
 
-    let plan = txn::plan(store, request);
+    let plan = txn::plan(store, request, meter).await;
     let mut operations = Looks::default();
     operations.add_steps(store, &plan);
-    operations.check(store)?;
+    operations.check(store, meter).await?;
     Ok(plan)
 }
 
@@ -65,7 +70,8 @@ impl<'a> Looks<'a> {
                 TxnStep::DeleteRange(delete) => self.looks.push(Look { span: &delete.span, revision: 0 }),
                 TxnStep::Put(put) => {
                     let kept = if put.ignore_value {
-                        store.sizes_from(&put.key, 0, |key| key == put.key).next().unwrap_or(0)
+                        let key = KeySpan::Key(put.key.clone());
+                        store.common_sizes(&key, &key, 0).next().unwrap_or(0)
                     } else {
                         0
                     };
@@ -80,7 +86,7 @@ impl<'a> Looks<'a> {
 
     /// Sweeps over the spans in the order of their starts. A key has been looked at twice if the earlier span with the
     /// second furthest end contains it.
-    fn check(mut self, store: &Mvcc) -> Result<(), Error> {
+    async fn check(mut self, store: &Mvcc, meter: &Meter) -> Result<(), Error> {
         self.looks.sort_by_key(|look| look.span.start());
         let mut furthest: Vec<&KeySpan> = Vec::new();
         let mut budget = BUDGET_BYTES;
@@ -90,11 +96,14 @@ impl<'a> Looks<'a> {
 
         for Look { span, revision } in self.looks {
             if let Some(second) = furthest.get(1) {
-                let is_repeated = |key: &[u8]| span.contains(key) && second.contains(key);
-                let puts = self.puts.range::<&Bytes, _>(span.start()..).take_while(|(key, _)| is_repeated(key));
-                let mut sizes =
-                    store.sizes_from(span.start(), revision, is_repeated).chain(puts.map(|(_, size)| *size));
-                budget = sizes.try_fold(budget, usize::checked_sub).ok_or(Error::TxnTooCostly)?;
+                let puts = self.puts.range::<&Bytes, _>(span.start()..);
+                let repeated = puts.take_while(|(key, _)| span.contains(key) && second.contains(key));
+                let put_bytes: usize = repeated.map(|(_, size)| size).sum();
+
+                for size in store.common_sizes(span, second, revision).chain([put_bytes]) {
+                    meter.charge(store.cost_of_look()).await;
+                    budget = budget.checked_sub(size).ok_or(Error::TxnTooCostly)?;
+                }
             }
 
             furthest.push(span);

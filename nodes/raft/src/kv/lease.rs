@@ -8,71 +8,47 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
-use bytes::Bytes;
 use grudge_nodes_core::replica::Time;
-use serde::{Deserialize, Serialize};
+use grudge_nodes_core::storage::snapshot::SharedMap;
 
-/// The replicated data of a lease.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct ReplicatedLease {
-    /// Seconds to live.
-    pub(crate) ttl: i64,
-    pub(crate) keys: BTreeSet<Bytes>,
-}
+use super::work::walk;
 
-/// All leases.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Leases {
-    leases: BTreeMap<i64, ReplicatedLease>,
+/// The seconds to live of all leases. The store has the index of their keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Leases {
+    ttls: SharedMap<i64, i64>,
 }
 
 impl Leases {
-    pub(crate) fn get(&self, id: i64) -> Option<&ReplicatedLease> {
-        self.leases.get(&id)
+    pub(crate) fn ttl(&self, id: i64) -> Option<i64> {
+        self.ttls.get(&id).copied()
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = i64> {
-        self.leases.keys().copied()
+        self.ttls.into_iter().map(|(id, _)| *id)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.leases.len()
+        self.ttls.len()
     }
 
     /// Iterates over the leases from `start` on, each with its seconds to live.
-    pub(crate) fn ttls_from(&self, start: Bound<i64>) -> impl Iterator<Item = (i64, i64)> {
-        self.leases.range((start, Bound::Unbounded)).map(|(id, lease)| (*id, lease.ttl))
+    pub(crate) fn ttls_from(&self, start: Bound<i64>) -> impl Iterator<Item = (i64, i64)> + Send {
+        walk(&self.ttls, start.as_ref()).map(|(id, ttl)| (*id, *ttl))
     }
 
     /// Adds a lease. Returns false if the number is taken.
     pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> bool {
-        let free = !self.leases.contains_key(&id);
+        let free = self.ttl(id).is_none();
         if free {
-            self.leases.insert(id, ReplicatedLease { ttl, keys: BTreeSet::new() });
+            self.ttls.insert_cow(id, ttl);
         }
         free
     }
 
-    pub(crate) fn remove(&mut self, id: i64) -> Option<ReplicatedLease> {
-        self.leases.remove(&id)
-    }
-
-    /// Moves a key from its former lease to another one; 0 means none.
-    pub(crate) fn attach(&mut self, key: &Bytes, old_lease: i64, new_lease: i64) {
-        if old_lease == new_lease {
-            return;
-        }
-
-        self.detach(key, old_lease);
-        if let Some(lease) = self.leases.get_mut(&new_lease) {
-            lease.keys.insert(key.clone());
-        }
-    }
-
-    pub(crate) fn detach(&mut self, key: &Bytes, lease: i64) {
-        if let Some(lease) = self.leases.get_mut(&lease) {
-            lease.keys.remove(key);
-        }
+    /// Removes a lease. Returns false if it does not exist.
+    pub(crate) fn remove(&mut self, id: i64) -> bool {
+        self.ttls.remove_cow(&id).is_some()
     }
 }
 
@@ -82,16 +58,30 @@ pub(crate) struct Countdown {
     ends: BTreeMap<i64, Time>,
     /// The same deadlines, the earliest first.
     order: BTreeSet<(Time, i64)>,
+    /// The first of the leases that a new leader has yet to take over. None expires before it has them all.
+    untaken: Option<i64>,
 }
 
 impl Countdown {
-    /// Starts with the full time for every lease.
-    pub(crate) fn start(now: Time, leases: &Leases) -> Self {
-        let mut countdown = Countdown::default();
-        for (&id, lease) in &leases.leases {
-            countdown.set(now, id, lease.ttl);
-        }
+    /// Starts with the full time for a batch of leases. [`Countdown::take_over`] adds the rest.
+    pub(crate) fn start(now: Time, leases: &Leases, batch: usize) -> Self {
+        let mut countdown = Countdown { untaken: Some(i64::MIN), ..Countdown::default() };
+        countdown.take_over(now, leases, batch);
         countdown
+    }
+
+    /// Gives the next batch of the leases of earlier terms their full time.
+    pub(crate) fn take_over(&mut self, now: Time, leases: &Leases, batch: usize) {
+        let Some(first) = self.untaken else { return };
+
+        let mut rest = leases.ttls_from(Bound::Included(first));
+        rest.by_ref().take(batch).for_each(|(id, ttl)| self.set(now, id, ttl));
+        self.untaken = rest.next().map(|(id, _)| id);
+    }
+
+    /// Returns true until it has all leases of earlier terms.
+    pub(crate) fn is_taking_over(&self) -> bool {
+        self.untaken.is_some()
     }
 
     /// Starts or renews a lease with its full time.
@@ -123,7 +113,7 @@ impl Countdown {
         assert!(self.order.len() == self.ends.len(), "each lease has exactly one deadline");
 
         let &(end, id) = self.order.first()?;
-        if end > now {
+        if end > now || self.is_taking_over() {
             return None;
         }
 
@@ -155,7 +145,7 @@ mod tests {
     fn a_lease_ends_once_and_not_before_its_time() {
         let mut leases = Leases::default();
         assert!(leases.grant(7, 5) && leases.grant(8, 9) && !leases.grant(7, 1));
-        let mut countdown = Countdown::start(seconds(100), &leases);
+        let mut countdown = Countdown::start(seconds(100), &leases, 2);
         assert_eq!(countdown.next(), Some(seconds(105)));
         assert_eq!(countdown.take_expired(seconds(104)), None);
 
@@ -168,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_attached_to_its_last_lease_only() {
-        let key = Bytes::from_static(b"k");
+    fn no_lease_expires_before_all_are_taken_over() {
         let mut leases = Leases::default();
         assert!(leases.grant(1, 5) && leases.grant(2, 5));
 
-        leases.attach(&key, 0, 1);
-        leases.attach(&key, 1, 2);
-        assert!(leases.get(1).expect("granted").keys.is_empty());
-        assert!(leases.remove(2).expect("granted").keys.contains(&key));
+        let mut countdown = Countdown::start(seconds(0), &leases, 1);
+        assert_eq!(countdown.take_expired(seconds(9)), None);
+
+        countdown.take_over(seconds(9), &leases, 1);
+        assert_eq!([9, 9, 14].map(|now| countdown.take_expired(seconds(now))), [Some(1), None, Some(2)]);
     }
 }

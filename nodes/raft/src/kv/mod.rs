@@ -19,6 +19,7 @@
 //! - Each replica serves [`watch`]es from its own store, so their events are ordered and complete, but may be late.
 //! - The cost of a request is bounded by its size and that of the store ([`cost`]). Only the replica at which a client
 //!   waits builds a result.
+//! - Large [`work`] is done in pieces. A large read has a copy of the state, and so runs beside the log.
 //!
 //! # Not supported
 //!
@@ -39,6 +40,7 @@ mod state;
 mod tests;
 mod txn;
 mod watch;
+mod work;
 mod write_set;
 
 pub use command::Command;

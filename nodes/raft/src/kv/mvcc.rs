@@ -3,23 +3,28 @@
 //! The revision of a change consists of the number of its transaction and its position in it. Compaction and watches
 //! use the index of changes by revision.
 
+mod compaction;
+mod deletion;
+mod range;
+mod search;
+
+use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use byteview::ByteView;
-use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState, entries_from};
+use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState};
 use serde::{Deserialize, Serialize};
 
-use super::api::{
-    Error, KeySpan, KvEvent, KvPair, KvPutRequest, KvRangeRequest, KvRangeResponse, Projection, SortDirection,
-    SortField,
-};
+use self::compaction::superseded;
+use self::deletion::LargeDeletion;
+pub(crate) use self::search::{Search, Survey};
+use super::api::{Error, KeySpan, KvEvent, KvPair, KvPutRequest};
 use super::config::BatchScale;
+use super::work::walk;
 
-/// The number of changes whose old versions one call of [`Mvcc::purge`] frees.
-const PURGE_BATCH: usize = 1_000;
 /// The approximate memory of a version, without its key and value.
 pub(super) const VERSION_OVERHEAD: usize = 160;
 
@@ -34,6 +39,18 @@ pub struct Revision {
     /// The position of the change in its transaction.
     pub sub: i64,
 }
+
+impl Revision {
+    /// Returns the revision of the first change of a transaction.
+    pub(super) fn first_of(main: i64) -> Revision {
+        Revision { main, sub: 0 }
+    }
+}
+
+/// The versions of a key, oldest first, never empty.
+type Versions = Vec<Arc<KeyVersion>>;
+/// The keys whose newest version has a lease, by that lease.
+type Attachments = SharedMap<(i64, ByteView), ()>;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct KeyVersion {
@@ -59,10 +76,6 @@ impl LiveValue {
     pub(super) fn value(&self) -> &Bytes {
         &self.value
     }
-
-    pub(super) fn lease(&self) -> i64 {
-        self.lease
-    }
 }
 
 impl From<KvPair> for LiveValue {
@@ -81,6 +94,10 @@ pub struct StoredVersion {
 }
 
 impl KeyVersion {
+    fn lease(&self) -> i64 {
+        self.live.as_ref().map_or(0, |live| live.lease)
+    }
+
     fn size(&self, key: &[u8]) -> usize {
         key.len() + self.live.as_ref().map_or(0, |live| live.value.len()) + VERSION_OVERHEAD
     }
@@ -101,18 +118,8 @@ fn to_bytes(key: &ByteView) -> Bytes {
     if key.len() <= SHORT_KEY { Bytes::copy_from_slice(key) } else { Bytes::from_owner(key.clone()) }
 }
 
-/// The result of a put.
-pub(crate) struct Replaced {
-    /// The pair before it, if the put has asked for that.
-    pub pair: Option<KvPair>,
-    /// The lease of the key before the put, 0 for none.
-    pub old_lease: i64,
-    /// The lease of the key after the put, 0 for none.
-    pub new_lease: i64,
-}
-
 /// A write transaction in progress. All its changes share one main revision, which is unused if there are none.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WriteTxn {
     next: Revision,
 }
@@ -131,15 +138,22 @@ pub struct Mvcc {
     revision: i64,
     /// The oldest revision that can be read.
     compacted: i64,
-    /// The versions of each key, oldest first, never empty. A snapshot shares the versions, and copies only lists. A
-    /// short key lies in its entry of the map, so that a search follows no pointers to compare.
-    keys: SharedMap<ByteView, Vec<Arc<KeyVersion>>>,
+    /// The oldest revision from which existing watches can read on. It follows `compacted` with the next purge.
+    retained: i64,
+    /// A snapshot shares the versions, and copies only lists. A short key lies in its entry of the map, so that a
+    /// search follows no pointers to compare.
+    keys: SharedMap<ByteView, Versions>,
+    attachments: Attachments,
+    /// The deletions whose tombstones are not all written yet, oldest first.
+    deletions: VecDeque<LargeDeletion>,
     /// Those before `compacted` wait for [`Mvcc::purge`].
     changes: SharedMap<Revision, ByteView>,
     /// The size of all versions.
     bytes: usize,
-    /// Set while compacted versions remain to be freed.
-    purging: bool,
+    /// The change with which the purge goes on, while compacted versions remain to be freed.
+    purge_from: Option<Revision>,
+    /// Those of the large command that is being executed.
+    pub(super) surveys: Vec<Survey>,
     /// A setting of its replica, and no part of the replicated state.
     pub(super) batches: BatchScale,
 }
@@ -153,17 +167,21 @@ impl Default for Mvcc {
             keys: SharedMap::new(),
             changes: SharedMap::new(),
             bytes: 0,
-            purging: false,
+            retained: 0,
+            attachments: SharedMap::new(),
+            deletions: VecDeque::new(),
+            purge_from: None,
+            surveys: Vec::new(),
             batches: BatchScale::default(),
         }
     }
 }
 
-/// Leaves out what depends on how far the purge has come, since replicas differ in that.
+/// Leaves out what depends on how far the purge has come, since replicas differ in that. No deletion may be under way.
 impl Hash for Mvcc {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Mvcc { revision, compacted, keys, changes: _, bytes: _, purging: _, batches: _ } = self;
-        (revision, compacted).hash(hasher);
+        let Mvcc { revision, compacted, keys, attachments, .. } = self;
+        (revision, compacted, attachments).hash(hasher);
 
         for (key, versions) in keys {
             for version in &versions[superseded(versions, *compacted)..] {
@@ -171,7 +189,7 @@ impl Hash for Mvcc {
             }
         }
 
-        for change in self.changes_from(*compacted) {
+        for change in self.changes_from(Revision::first_of(*compacted)) {
             change.hash(hasher);
         }
     }
@@ -189,18 +207,23 @@ impl Mvcc {
     }
 
     /// Iterates over the keys that were changed from a revision on, in the order of the changes.
-    pub(crate) fn changes_from(&self, revision: i64) -> impl Iterator<Item = (Revision, &ByteView)> {
-        entries_from(&self.changes, Bound::Included(&Revision { main: revision, sub: 0 })).map(|(at, key)| (*at, key))
+    pub(crate) fn changes_from(&self, first: Revision) -> impl Iterator<Item = (Revision, &ByteView)> {
+        walk(&self.changes, Bound::Included(&first)).map(|(at, key)| (*at, key))
     }
 
     /// Returns the changes of one revision in a span, from the position `from` on, by way of the span's keys. Returns none
-    /// if the span has more keys than the revision has changes.
-    pub(crate) fn changes_within(&self, span: &KeySpan, from: Revision) -> Option<Vec<(Revision, &ByteView)>> {
-        let keys =
-            entries_from(&self.keys, Bound::Included(&span.start()[..])).take_while(|(key, _)| span.contains(key));
+    /// if the span has many keys, or more than the revision has changes.
+    pub(crate) fn changes_within<'a>(
+        &'a self,
+        span: &'a KeySpan,
+        from: Revision,
+    ) -> Option<Vec<(Revision, &'a ByteView)>> {
         let mut changes = Vec::new();
 
-        for ((key, versions), sub) in keys.zip(0..) {
+        for ((key, versions), sub) in self.entries(span).zip(0..) {
+            if sub > self.batches.few_keys() as i64 {
+                return None;
+            }
             self.changes.get(&Revision { sub, ..from })?;
             let later = &versions[versions.partition_point(|version| version.at < from)..];
             changes
@@ -218,31 +241,37 @@ impl Mvcc {
 
     /// Returns the lease of a key, 0 for none.
     pub(crate) fn lease_of(&self, key: &[u8]) -> i64 {
-        self.keys.get(key).and_then(|versions| versions.last()?.live.as_ref()).map_or(0, LiveValue::lease)
+        self.newest(key).map_or(0, KeyVersion::lease)
     }
 
-    /// Iterates over the sizes that the keys from `start` on have at a revision, as long as they are `wanted`. Deleted
-    /// keys count, too, since a read has to step over them.
-    pub(crate) fn sizes_from(
-        &self,
-        start: &[u8],
-        revision: i64,
-        wanted: impl Fn(&[u8]) -> bool,
-    ) -> impl Iterator<Item = usize> {
-        let revision = if revision > 0 { revision } else { i64::MAX };
-        let keys = entries_from(&self.keys, Bound::Included(start)).take_while(move |(key, _)| wanted(key));
+    /// Iterates over the keys of a lease. Those that a large deletion hides are none.
+    pub(crate) fn keys_of(&self, lease: i64) -> impl Iterator<Item = Option<Bytes>> + Send {
+        let keys = attached(&self.attachments, lease, ByteView::default());
+        keys.map(move |key| (!self.is_deleting() || self.lease_of(key) == lease).then(|| to_bytes(key)))
+    }
 
-        keys.filter_map(move |(key, versions)| {
-            // Compacted versions are skipped, so that the result does not depend on how far the purge has come.
-            let versions = &versions[superseded(versions, self.compacted)..];
+    /// Iterates over the sizes that the keys of two spans have at a revision; `other` does not start after `span`.
+    /// Deleted keys count, too, since a read has to step over them.
+    pub(crate) fn common_sizes<'a>(
+        &'a self,
+        span: &'a KeySpan,
+        other: &'a KeySpan,
+        revision: i64,
+    ) -> impl Iterator<Item = usize> + Send {
+        let revision = if revision > 0 { revision } else { i64::MAX };
+
+        self.entries(span).take_while(|(key, _)| other.contains(key)).map(move |(key, versions)| {
+            // The result must not depend on how far deletions and the purge have come.
+            let versions = self.with_all_tombstones(key, versions);
+            let versions = &versions[superseded(&versions, self.compacted)..];
             let count = versions.partition_point(|version| version.at.main <= revision);
-            versions.get(count.saturating_sub(1)).map(|version| version.size(key))
+            versions.get(count.saturating_sub(1)).map_or(0, |version| version.size(key))
         })
     }
 
     /// Iterates over all versions that are not compacted, by key.
     pub(crate) fn versions(&self) -> impl Iterator<Item = StoredVersion> {
-        entries_from::<_, _, [u8]>(&self.keys, Bound::Unbounded).flat_map(|(key, versions)| {
+        walk::<_, _, [u8]>(&self.keys, Bound::Unbounded).flat_map(|(key, versions)| {
             versions[superseded(versions, self.compacted)..].iter().map(|version| {
                 let deletion = || KvPair { key: to_bytes(key), ..KvPair::default() };
                 StoredVersion { at: version.at, pair: version.key_value(key).unwrap_or_else(deletion) }
@@ -252,7 +281,7 @@ impl Mvcc {
 
     /// Creates a store without keys that has reached these revisions.
     pub(crate) fn at(revision: i64, compacted: i64) -> Mvcc {
-        Mvcc { revision, compacted, ..Mvcc::default() }
+        Mvcc { revision, compacted, retained: compacted, ..Mvcc::default() }
     }
 
     /// Returns the event for one of the changes of [`Mvcc::changes_from`]. A deleted key has version 0.
@@ -260,7 +289,7 @@ impl Mvcc {
         let versions = self.keys.get(key)?;
 
         // Compacted versions are skipped, so that the event does not depend on how far the purge has come.
-        let versions = &versions[superseded(versions, self.compacted)..];
+        let versions = &versions[superseded(versions, self.retained)..];
         let index = versions.binary_search_by_key(&at, |version| version.at).ok()?;
 
         let tombstone = || KvPair { key: to_bytes(key), mod_revision: at.main, ..KvPair::default() };
@@ -293,9 +322,12 @@ impl Mvcc {
         let versions = self.keys.get_mut_cow(&key);
         assert!(versions.as_ref().is_none_or(|versions| !versions.is_empty()), "a key without versions is removed");
 
-        let live = make(versions.as_ref().and_then(|versions| versions.last()).map(Arc::as_ref));
+        // The key does not exist if a large deletion hides its last version.
+        let last = versions.as_ref().and_then(|versions| versions.last()).map(Arc::as_ref);
+        let live = make(last.filter(|last| !self.deletions.iter().any(|deletion| deletion.hides(&key, last))));
         let version = Arc::new(KeyVersion { at, live });
 
+        reattach(&mut self.attachments, &key, last.map_or(0, KeyVersion::lease), version.lease());
         self.bytes += version.size(&key);
         match versions {
             Some(versions) => versions.push(version),
@@ -304,16 +336,18 @@ impl Mvcc {
             }
         }
 
-        // A snapshot can hold older versions that are still visible, but no watch may start at them.
-        if at.main >= self.compacted {
+        if let Some(deletion) = self.deletions.back_mut().filter(|deletion| deletion.revision() == at.main) {
+            deletion.later_puts.push(key);
+        } else if at.main >= self.compacted {
+            // A snapshot can hold older versions that are still visible, but no watch may start at them.
             self.changes.insert_cow(at, key);
         }
     }
 
-    /// Writes a key.
-    pub(crate) fn put(&mut self, txn: &mut WriteTxn, put: &KvPutRequest) -> Replaced {
+    /// Writes a key. Returns the pair before it, if the put asks for that.
+    pub(crate) fn put(&mut self, txn: &mut WriteTxn, put: &KvPutRequest) -> Option<KvPair> {
         let at = txn.next_revision();
-        let mut replaced = Replaced { pair: None, old_lease: 0, new_lease: put.lease };
+        let mut replaced = None;
 
         self.record(at, &put.key, |last| {
             let mut new =
@@ -330,9 +364,9 @@ impl Mvcc {
                 if put.ignore_lease {
                     new.lease = old.lease;
                 }
-
-                let pair = if put.prev_kv { last.key_value(&put.key[..].into()) } else { None };
-                replaced = Replaced { pair, old_lease: old.lease, new_lease: new.lease };
+                if put.prev_kv {
+                    replaced = last.key_value(&put.key[..].into());
+                }
             }
 
             Some(new)
@@ -341,45 +375,43 @@ impl Mvcc {
         replaced
     }
 
-    /// Deletes keys and returns them.
-    pub(crate) fn delete(&mut self, txn: &mut WriteTxn, span: &KeySpan) -> Vec<KvPair> {
-        let deleted: Vec<KvPair> = self.visible(span, i64::MAX).collect();
-        for kv in &deleted {
-            self.record(txn.next_revision(), &kv.key, |_| None);
-        }
-        deleted
-    }
-
     /// Returns true if a key exists, including the changes of a transaction in progress.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        self.keys.get(key).and_then(|versions| versions.last()).is_some_and(|last| last.live.is_some())
+        self.newest(key).is_some()
     }
 
-    /// Iterates over the keys of a span at a revision, in order.
-    pub(crate) fn visible<'a>(&'a self, span: &'a KeySpan, revision: i64) -> impl Iterator<Item = KvPair> {
-        self.live_versions(span, revision).filter_map(|(key, version)| version.key_value(key))
+    fn newest(&self, key: &[u8]) -> Option<&KeyVersion> {
+        self.live_version(key, self.keys.get(key)?, i64::MAX)
     }
 
-    /// Iterates over the keys of a span that exist at a revision, each with the version that it has then.
-    fn live_versions<'a>(
-        &'a self,
-        span: &'a KeySpan,
-        revision: i64,
-    ) -> impl Iterator<Item = (&'a ByteView, &'a KeyVersion)> {
+    /// Returns the version that a key has at a revision, if it exists then.
+    fn live_version<'a>(&self, key: &[u8], versions: &'a Versions, revision: i64) -> Option<&'a KeyVersion> {
+        // A reader sees the newest version at or before its revision, unless that is a deletion.
+        let version = match revision {
+            i64::MAX => versions.last()?,
+            _ => versions[..versions.partition_point(|version| version.at.main <= revision)].last()?,
+        };
+
+        let mut earlier = self.deletions.iter().take_while(|deletion| deletion.revision() <= revision);
+        (version.live.is_some() && !earlier.any(|deletion| deletion.hides(key, version))).then_some(version)
+    }
+
+    /// Iterates over the keys of a span that have a version, in order.
+    fn entries<'a>(&'a self, span: &'a KeySpan) -> impl Iterator<Item = (&'a ByteView, &'a Versions)> + Send {
         // Most reads are of one key, which needs no walk through the map.
         let (single, range) = match span {
             KeySpan::Key(key) => (self.keys.get_full(&key[..]), None),
             KeySpan::Range(start, _) | KeySpan::From(start) => {
-                (None, Some(entries_from(&self.keys, Bound::Included(&start[..]))))
+                (None, Some(walk(&self.keys, Bound::Included(&start[..]))))
             }
         };
 
-        let range = range.into_iter().flatten().take_while(|(key, _)| span.contains(key));
-        single.into_iter().chain(range).filter_map(move |(key, versions)| {
-            // A reader sees the newest version at or before its revision, unless that is a deletion.
-            let count = versions.partition_point(|version| version.at.main <= revision);
-            versions[..count].last().filter(|version| version.live.is_some()).map(|version| (key, &**version))
-        })
+        single.into_iter().chain(range.into_iter().flatten().take_while(|(key, _)| span.contains(key)))
+    }
+
+    /// Counts the keys of a span that have a version. Returns none if they are more than `most`.
+    pub(crate) fn count_up_to(&self, span: &KeySpan, most: usize) -> Option<usize> {
+        Some(self.entries(span).take(most + 1).count()).filter(|count| *count <= most)
     }
 
     /// Checks that a revision can be read; 0 and less mean the newest.
@@ -391,96 +423,21 @@ impl Mvcc {
             _ => Ok(()),
         }
     }
-
-    /// Reads keys.
-    pub(crate) fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
-        self.check_revision(request.revision)?;
-
-        let revision = if request.revision > 0 { request.revision } else { i64::MAX };
-        let mut found = self.live_versions(&request.span, revision).fuse();
-        if request.projection == Projection::CountOnly {
-            return Ok(KvRangeResponse { count: length(found.count()), ..KvRangeResponse::default() });
-        }
-
-        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-
-        // The count ignores both the limit and the filter, as in etcd.
-        let mut count = 0;
-        let pairs = found.by_ref().inspect(|_| count += 1).filter_map(|(key, version)| version.key_value(key));
-
-        // A read in ascending order of keys can stop copying once it knows that there are more; any other order needs
-        // all pairs.
-        let in_key_order = request.target == SortField::Key && request.order != SortDirection::Descend;
-        let wanted = if in_key_order { limit.saturating_add(1) } else { usize::MAX };
-        let mut kvs: Vec<KvPair> = pairs.filter(|pair| request.filter.admits(pair)).take(wanted).collect();
-        let more = kvs.len() > limit;
-        count += found.count();
-
-        sort(&mut kvs, request.order, request.target);
-        kvs.truncate(limit);
-        if request.projection == Projection::KeysOnly {
-            kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
-        }
-
-        Ok(KvRangeResponse { kvs, more, count: length(count) })
-    }
-
-    /// Discards all versions superseded at or before a revision. If they are many, [`Mvcc::purge`] frees the rest.
-    pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Error> {
-        if revision > self.revision {
-            return Err(Error::FutureRevision);
-        }
-
-        // As in etcd, a store that was never compacted can be compacted at 0.
-        if revision < self.compacted || (revision == self.compacted && revision > 0) {
-            return Err(Error::Compacted);
-        }
-
-        self.compacted = revision;
-        self.purge();
-        Ok(())
-    }
-
-    /// Returns true while compacted versions take memory.
-    pub(crate) fn is_purging(&self) -> bool {
-        self.purging
-    }
-
-    /// Frees some of the compacted versions. No reader sees a difference.
-    pub(crate) fn purge(&mut self) {
-        let batch = self.batches.of(PURGE_BATCH);
-        let changes = self.changes_from(i64::MIN).take_while(|(at, _)| at.main <= self.compacted).take(batch);
-        let changes: Vec<_> = changes.map(|(at, key)| (at, key.clone())).collect();
-
-        // After a full batch more may be left, unless it holds only changes of the compacted revision, which stay.
-        self.purging = changes.len() == batch && changes[0].0.main < self.compacted;
-
-        for (at, key) in changes {
-            // The changes of the revision itself stay, deletions too: a watch may begin with them (etcd issue 19179).
-            if at.main < self.compacted {
-                self.changes.remove_cow(&at);
-            }
-
-            let Some(versions) = self.keys.get_mut_cow(&key) else { continue };
-            let freed = versions.drain(..superseded(versions, self.compacted));
-            self.bytes -= freed.map(|version| version.size(&key)).sum::<usize>();
-            versions.shrink_to(2 * versions.len());
-
-            if versions.is_empty() {
-                self.keys.remove_cow(&key);
-            }
-        }
-    }
 }
 
-/// Counts the oldest versions of a key that no read from this revision on can see.
-fn superseded(versions: &[Arc<KeyVersion>], revision: i64) -> usize {
-    let old = versions.partition_point(|version| version.at.main < revision);
+/// Iterates over the keys of a lease from `first` on.
+fn attached(attachments: &Attachments, lease: i64, first: ByteView) -> impl Iterator<Item = &ByteView> + Send {
+    walk(attachments, Bound::Included(&(lease, first))).map_while(move |((id, key), ())| (*id == lease).then_some(key))
+}
 
-    // A read at the revision needs the newest of the old versions, unless it is a deletion or superseded.
-    let survivor = versions[..old].last().is_some_and(|version| version.live.is_some())
-        && versions.get(old).is_none_or(|next| next.at.main > revision);
-    old - usize::from(survivor)
+/// Moves a key from one lease to another; 0 means none.
+fn reattach(attachments: &mut Attachments, key: &ByteView, old_lease: i64, new_lease: i64) {
+    if old_lease != new_lease && old_lease != 0 {
+        attachments.remove_cow(&(old_lease, key.clone()));
+    }
+    if old_lease != new_lease && new_lease != 0 {
+        attachments.insert_cow((new_lease, key.clone()), ());
+    }
 }
 
 /// The head of a snapshot of the store. The lists are empty, except in format version 1.
@@ -498,6 +455,7 @@ impl SnapshotState for Mvcc {
     type Value = Option<LiveValue>;
 
     fn head(&self) -> MvccHead {
+        assert!(!self.is_deleting(), "a snapshot has all tombstones");
         MvccHead { revision: self.revision, compacted: self.compacted, keys: Vec::new(), changes: Vec::new() }
     }
 
@@ -511,7 +469,7 @@ impl SnapshotState for Mvcc {
 
     fn items_after(&self, after: Option<&Self::Key>) -> impl Iterator<Item = (Self::Key, Self::Value)> {
         let first = after.map_or(Bound::Unbounded, |(key, _)| Bound::Included(key));
-        entries_from(&self.keys, first).flat_map(move |(key, versions)| {
+        walk(&self.keys, first).flat_map(move |(key, versions)| {
             // A piece may end among the versions of a key.
             let sent = match after {
                 Some((last_key, at)) if last_key == key => versions.partition_point(|version| version.at <= *at),
@@ -537,28 +495,5 @@ impl SnapshotState for Mvcc {
 
     fn size(&self) -> usize {
         self.bytes
-    }
-}
-
-fn length(count: usize) -> i64 {
-    i64::try_from(count).expect("a count of things in memory fits")
-}
-
-fn sort(kvs: &mut [KvPair], order: SortDirection, target: SortField) {
-    let compare = |a: &KvPair, b: &KvPair| match target {
-        SortField::Key => a.key.cmp(&b.key),
-        SortField::Version => a.version.cmp(&b.version),
-        SortField::Create => a.create_revision.cmp(&b.create_revision),
-        SortField::Mod => a.mod_revision.cmp(&b.mod_revision),
-        SortField::Value => a.value.cmp(&b.value),
-    };
-
-    // The keys are sorted already.
-    if target != SortField::Key {
-        kvs.sort_by(compare);
-    }
-
-    if order == SortDirection::Descend {
-        kvs.reverse();
     }
 }

@@ -6,8 +6,9 @@ use grudge_nodes_core::replica::replicated_log::{Index, ReadId, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::{ClientId, NodeId, Time};
 
-use super::api::{KvRangeRequest, KvTxnRequest};
-use super::message::{LeaseRequest, LeaseResponse};
+use super::api::KvTxnRequest;
+use super::message::LeaseRequest;
+use super::state::Query;
 
 /// A proposed change.
 #[derive(Debug)]
@@ -41,11 +42,7 @@ pub(crate) enum Requester {
 /// A read that needs a recent state.
 #[derive(Debug)]
 pub(crate) enum ReadRequest {
-    Range(KvRangeRequest),
-    Txn(KvTxnRequest),
-    Leases,
-    /// The leader's answer about the time of a lease, to which its keys are added.
-    LeaseKeys(LeaseResponse),
+    Query(Query),
     Members,
     Alarms,
     /// Answered by the leader only.

@@ -1,23 +1,30 @@
 //! A replica: the consensus and the state machine joined.
 
 mod admin;
+mod applying;
 mod audit;
 mod compaction;
 mod leases;
+mod queries;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use grudge_nodes_core::replica::audit::Audit;
 use grudge_nodes_core::replica::bugs::Bug;
-use grudge_nodes_core::replica::replicated_log::{Entry, Index, LogEffect, Position, ReplicatedLog, Term};
+use grudge_nodes_core::replica::encoding::encode;
+use grudge_nodes_core::replica::replicated_log::{Index, LogEffect, Position, ReplicatedLog, Term};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::MemberId;
-use grudge_nodes_core::replica::{self, ClientId, Input, NodeId, PersistentState, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::replica::{
+    self, ClientId, Garbage, Input, NodeId, PersistentState, ReplicaEvent, Time, variant_name,
+};
 use grudge_nodes_core::storage::log_growth::LogGrowth;
-use grudge_nodes_core::storage::snapshot::{Snapshots, report_if_due};
+use grudge_nodes_core::storage::snapshot::Snapshots;
 use grudge_nodes_core::storage::wal::Recovered;
 
 use self::admin::Administration;
+use self::applying::Backlog;
+use self::queries::LargeQuery;
 use super::api::{
     AdminResponse, Consistency, Error, KvHeader, KvRangeRequest, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES,
     ResponseWithHeader,
@@ -25,9 +32,10 @@ use super::api::{
 use super::auto_compaction::AutoCompaction;
 use super::command::{Command, Operation};
 use super::lease::Countdown;
-use super::message::{KvMessage, LeaseRequest, LeaseResponse};
+use super::message::{KvMessage, LeaseRequest};
+use super::mvcc::Survey;
 use super::pending::{ForwardedRequest, PendingRead, PendingReads, Proposal, ReadRequest, Requester};
-use super::state::Audience;
+use super::state::Query;
 use super::watch::Watchers;
 use super::{KvConfig, KvState, txn};
 use crate::raft::Raft;
@@ -42,6 +50,10 @@ pub struct KvReplica<L: ReplicatedLog = Raft> {
     state: KvState,
     /// The last entry of the log that the state contains.
     applied: Position,
+    backlog: Backlog,
+    large_queries: VecDeque<LargeQuery>,
+    /// What this step has discarded, and would take long to free.
+    garbage: Vec<Garbage>,
     growth: LogGrowth,
     /// Empty between steps; kept for its capacity.
     effects: Vec<LogEffect<L::Message, L::Record>>,
@@ -103,9 +115,18 @@ impl<L: ReplicatedLog> KvReplica<L> {
     }
 
     fn reply(&self, client: ClientId, result: Result<KvResponse, Error>, out: &mut Vec<KvOutput<L>>) {
+        self.reply_at(self.state.revision(), client, result, out);
+    }
+
+    fn reply_at(&self, revision: i64, client: ClientId, result: Result<KvResponse, Error>, out: &mut Vec<KvOutput<L>>) {
         let member_id = self.member().unwrap_or(MemberId(0));
-        let header =
-            KvHeader { member: self.config.id, member_id, revision: self.state.revision(), term: self.log.term() };
+        let header = KvHeader {
+            cluster_id: self.state.cluster_id(),
+            member: self.config.id,
+            member_id,
+            revision,
+            term: self.log.term(),
+        };
         let reply: KvReply = result.map(|response| ResponseWithHeader { header, response });
         out.push(KvOutput::Reply { client, reply });
     }
@@ -135,7 +156,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
                 // A transaction without writes needs only a read index, and no entry in the log.
                 if request.is_read_only() {
-                    return self.start_read(now, Requester::Client(client), ReadRequest::Txn(request));
+                    return self.start_read(now, Requester::Client(client), ReadRequest::Query(Query::txn(request)));
                 }
                 Operation::Txn(request)
             }
@@ -162,7 +183,9 @@ impl<L: ReplicatedLog> KvReplica<L> {
                 return self.ask_leader(now, client, LeaseRequest::TimeToLive { id, keys }, out);
             }
 
-            KvRequest::Leases => return self.start_read(now, Requester::Client(client), ReadRequest::Leases),
+            KvRequest::Leases => {
+                return self.start_read(now, Requester::Client(client), ReadRequest::Query(Query::Leases));
+            }
             KvRequest::Admin(request) => return self.begin_admin(now, client, request, out),
 
             // Watches and the status are served from the local state, even without a leader.
@@ -178,6 +201,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
         };
 
         self.check_quota(&operation)?;
+        if self.state.small_work(&operation).is_none() {
+            self.queue_survey(now, client, operation);
+            return Ok(());
+        }
         self.propose(now, client, operation)
     }
 
@@ -191,9 +218,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
     ) -> Result<(), Error> {
         txn::validate_span(&range.span)?;
         match range.consistency {
-            Consistency::Linearizable => self.start_read(now, Requester::Client(client), ReadRequest::Range(range)),
+            Consistency::Linearizable => {
+                self.start_read(now, Requester::Client(client), ReadRequest::Query(Query::Range(range)))
+            }
             Consistency::Serializable => {
-                self.reply(client, self.state.range(&range).map(KvResponse::Range), out);
+                self.query(now, client, Query::Range(range), out);
                 Ok(())
             }
         }
@@ -201,11 +230,24 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     /// Proposes a change. Its client is answered when the change is applied, is known to be lost, or times out.
     fn propose(&mut self, now: Time, client: ClientId, operation: Operation) -> Result<(), Error> {
+        self.propose_surveyed(now, client, operation, &[])
+    }
+
+    fn propose_surveyed(
+        &mut self,
+        now: Time,
+        client: ClientId,
+        operation: Operation,
+        surveys: &[Survey],
+    ) -> Result<(), Error> {
         let id = self.next_request();
         let command = Command { id, operation };
-        let data = command.encode();
+        let mut data = command.encode();
         if data.len() > MAX_REQUEST_BYTES {
             return Err(Error::RequestTooLarge);
+        }
+        if !surveys.is_empty() {
+            data = Some(encode(&(&command, surveys))).filter(|both| both.len() <= MAX_REQUEST_BYTES).unwrap_or(data);
         }
 
         let term = self.log.propose(data).map_err(|_| Error::NoLeader)?;
@@ -271,7 +313,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
                     out.push(KvOutput::Rewrite(self.snapshots.checkpoint(records)));
                 }
                 LogEffect::Event(event) => out.push(KvOutput::Event(event)),
-                LogEffect::Apply(entry) => self.apply(now, &entry, out),
+                LogEffect::Apply(entry) => self.on_committed(now, entry, out),
                 LogEffect::Restore(snapshot) => self.restore(snapshot.last, out),
                 LogEffect::ReadReady { id, index } => self.reads.ready(id, index),
                 LogEffect::MembersChanged { id, result } => self.on_members_changed(id, result, out),
@@ -282,55 +324,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
         // A read is linearizable once the state has reached its read index (Ongaro's thesis, section 6.4).
         while let Some(read) = self.reads.take_ready(self.applied.index) {
-            self.answer(now, &read, out);
+            self.answer(now, read, out);
         }
-    }
-
-    /// Applies a committed entry, and answers the client and the watches that wait for it.
-    fn apply(&mut self, now: Time, entry: &Entry, out: &mut Vec<KvOutput<L>>) {
-        // Terms never decrease along the log, so a proposal of an earlier term can no longer be committed.
-        if entry.at.term > self.applied.term {
-            self.fail_proposals_before(entry.at.term, Error::LeaderChanged, out);
-        }
-
-        out.extend(report_if_due(self.applied.index, &self.state).map(KvOutput::Event));
-
-        self.applied = entry.at;
-        self.growth.add(&entry.data);
-
-        // Kv-index-early (etcd issue 13766): takes a snapshot between updating the index and applying the entry.
-        if self.has_bug(Bug::KvIndexEarly) {
-            self.compact(now);
-        }
-
-        out.push(KvOutput::Event(ReplicaEvent::Applied { position: entry.at.index, digest: entry.digest() }));
-        self.begin_countdown(now, entry.at.term);
-
-        // A new leader's first entry has no command, nor has a change of the members.
-        if !entry.is_command() {
-            return;
-        }
-
-        let Some(mut command) = Command::decode(&entry.data) else {
-            tracing::error!(index = entry.at.index, "skipped a command that cannot be decoded");
-            return;
-        };
-
-        // Every replica applies the command, but only the one that received the request answers it.
-        let mut proposal = if self.is_own(command.id) { self.proposals.remove(&command.id.seq) } else { None };
-        let audience = if proposal.is_some() { Audience::Client } else { Audience::Nobody };
-        if let Some(request) = proposal.as_mut().and_then(|proposal| proposal.txn.take()) {
-            command.operation = Operation::Txn(*request);
-        }
-
-        // A command is skipped if the network has duplicated it, or too many later ones have overtaken it.
-        let result = self.state.apply(&command, audience).unwrap_or(Err(Error::Timeout));
-        self.update_countdown(now, &result, &command.operation);
-        if let Some(proposal) = proposal {
-            self.reply(proposal.client, result, out);
-        }
-
-        self.serve_watches(out);
     }
 
     fn serve_watches(&mut self, out: &mut Vec<KvOutput<L>>) {
@@ -357,6 +352,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     fn on_leader_change(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
         self.admin.leaders_seen += u64::from(self.log.leader().is_some());
+        self.admin.next_publication = now;
         self.stop_countdown(now);
 
         // The answer of a leader that has handed over may still be on its way.
@@ -381,37 +377,42 @@ impl<L: ReplicatedLog> KvReplica<L> {
     }
 
     /// Answers a read whose read index has been applied.
-    fn answer(&mut self, now: Time, read: &PendingRead, out: &mut Vec<KvOutput<L>>) {
-        let result = match &read.request {
-            ReadRequest::Range(range) => self.state.range(range).map(KvResponse::Range),
-            ReadRequest::Txn(request) => self.state.read_txn(request).map(KvResponse::Txn),
-            ReadRequest::Leases => Ok(self.lease_list()),
-            ReadRequest::LeaseKeys(response) => Ok(self.with_lease_keys(response.clone()).into()),
-            ReadRequest::Members => Ok(self.member_list(self.roster())),
-            ReadRequest::Alarms => Ok(KvResponse::Admin(AdminResponse::Alarms(self.state.alarms()))),
-            ReadRequest::Lease(request) => match self.answer_lease(now, *request) {
-                Some(response) => return self.reply_lease(read.requester, response, out),
-                None => Err(Error::LeaderChanged),
-            },
-        };
-
-        // A peer asks only about leases, and is not told of a failure: its own deadline ends the request.
-        if let Requester::Client(client) = read.requester {
-            self.reply(client, result, out);
-        }
-    }
-
-    fn reply_lease(&self, requester: Requester, response: LeaseResponse, out: &mut Vec<KvOutput<L>>) {
-        match requester {
-            Requester::Client(client) => self.reply(client, Ok(response.into()), out),
-            Requester::Peer(to, id) => {
-                out.push(KvOutput::Send { to, message: KvMessage::LeaseResponse { id, response } })
+    fn answer(&mut self, now: Time, read: PendingRead, out: &mut Vec<KvOutput<L>>) {
+        match (read.request, read.requester) {
+            (ReadRequest::Lease(request), requester) => self.serve_lease(now, requester, request, out),
+            (_, Requester::Peer(..)) => unreachable!("a peer asks only about leases"),
+            (ReadRequest::Query(query), Requester::Client(client)) => self.query(now, client, query, out),
+            (ReadRequest::Members, Requester::Client(client)) => {
+                self.reply(client, Ok(self.member_list(self.roster())), out);
+            }
+            (ReadRequest::Alarms, Requester::Client(client)) => {
+                self.reply(client, Ok(KvResponse::Admin(AdminResponse::Alarms(self.state.alarms()))), out);
             }
         }
     }
 
+    /// Does the next piece of each kind of large work.
+    fn continue_work(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
+        self.continue_applying(now, out);
+        self.continue_queries(now, out);
+
+        self.watchers.resume();
+        self.serve_watches(out);
+    }
+
+    fn has_work(&self) -> bool {
+        let store = self.state.store();
+        store.is_purging()
+            || store.is_deleting()
+            || self.watchers.is_busy()
+            || !self.backlog.is_empty()
+            || !self.large_queries.is_empty()
+            || self.countdown.as_ref().is_some_and(Countdown::is_taking_over)
+    }
+
     fn tick(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
         self.log.tick(now);
+        self.continue_work(now, out);
         self.time_out_requests(now, out);
         self.expire_leases(now, out);
         self.compact_history(now);
@@ -461,6 +462,10 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
         self.new_addresses()
     }
 
+    fn take_garbage(&mut self) -> Vec<Garbage> {
+        std::mem::take(&mut self.garbage)
+    }
+
     fn retirement(&self) -> Option<String> {
         self.retirement_reason()
     }
@@ -490,6 +495,9 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             watchers: Watchers::new(config.batches(), config.bugs.clone()),
             state: KvState::default().with_batches(config.batches()),
             config,
+            backlog: Backlog::default(),
+            large_queries: VecDeque::new(),
+            garbage: Vec::new(),
             effects: Vec::new(),
             growth: LogGrowth::default(),
             applied: snapshot.map_or_else(Position::default, |snapshot| snapshot.last),
@@ -531,6 +539,9 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
     }
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Vec<KvOutput<L>>) {
+        self.garbage.clear();
+        self.backlog.renew_allowance(self.config.batches());
+
         let first_output = out.len();
         self.calls += usize::from(audit::is_call(&input));
 
@@ -565,8 +576,8 @@ impl<L: ReplicatedLog> replica::Replica for KvReplica<L> {
             self.reads.deadline(),
             self.snapshots.wake(),
             self.admin.wake(),
-            // A purge frees a batch at each tick, so it asks for the next one at once.
-            self.state.store().is_purging().then_some(Time::ZERO),
+            // Each tick does a piece of the large work, so the next one is due at once.
+            self.has_work().then_some(Time::ZERO),
             self.forwarded.first_key_value().map(|(_, forwarded)| forwarded.deadline),
             self.countdown.as_ref().filter(|_| self.is_leader()).and_then(Countdown::next),
         ];

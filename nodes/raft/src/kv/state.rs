@@ -1,36 +1,52 @@
 //! The state machine: keys, leases and applied requests. It is deterministic.
 
+mod footprint;
+mod query;
 mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use grudge_nodes_core::replica::request_id::AppliedRequests;
+use grudge_nodes_core::replica::request_id::{AppliedRequests, RequestId};
 use grudge_nodes_core::replica::roster::MemberId;
 
+pub(crate) use self::query::Query;
 pub use self::snapshot::StateBuilder;
 use super::api::{
     AdminResponse, Alarm, AlarmKind, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPutRequest, KvPutResponse,
-    KvRangeRequest, KvRangeResponse, KvResponse, KvTxnRequest, KvTxnResponse, MAX_LEASE_TTL, MemberProfile, OpResponse,
+    KvRangeRequest, KvResponse, KvTxnResponse, MAX_LEASE_TTL, MemberProfile, OpResponse, Projection,
 };
-use super::command::{Command, Operation};
+use super::command::Operation;
 use super::config::BatchScale;
 use super::cost::bounded_plan;
 use super::lease::Leases;
-use super::mvcc::{Mvcc, Replaced, WriteTxn};
+use super::mvcc::{Mvcc, Survey, WriteTxn};
 use super::txn::{self, TxnPlan, TxnStep};
+use super::work::{Boxed, Meter, UNLIMITED, WRITE, at_once};
 
 /// The most alarms that can be raised at once.
 const MAX_ALARMS: usize = 256;
+/// The most surveys in an entry.
+const MAX_SURVEYS: usize = 8;
 /// The most profiles that are kept.
 const MAX_PROFILES: usize = 256;
+/// The name in the profile of this member, which does not exist, is the id of the cluster. Peers of earlier releases
+/// store it like any other profile.
+const CLUSTER: MemberId = MemberId(0);
 
 /// Tells whether the result of a command is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {
     /// A client waits for it at this replica.
     Client,
-    /// The reads of a transaction are skipped, and return nothing.
+    /// The reads of a transaction are skipped, and deleted keys are not counted.
     Nobody,
+}
+
+/// An operation in progress, whose changes share one revision.
+struct Execution<'a> {
+    txn: WriteTxn,
+    audience: Audience,
+    meter: &'a Meter,
 }
 
 /// The replicated state.
@@ -65,9 +81,12 @@ impl KvState {
 
     /// Frees some of the compacted versions, if there are any.
     pub(crate) fn purge(&mut self) {
-        if self.store.is_purging() {
-            self.store.purge();
-        }
+        self.store.purge();
+    }
+
+    /// Writes some tombstones of a large deletion, if there is one.
+    pub(crate) fn sweep(&mut self, work: usize) {
+        self.store.sweep(work);
     }
 
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
@@ -87,16 +106,63 @@ impl KvState {
         self.profiles.get(&member)
     }
 
-    /// Applies a command; returns none if it was applied before.
-    pub(crate) fn apply(&mut self, command: &Command, audience: Audience) -> Option<Result<KvResponse, Error>> {
-        if !self.applied.first_time(command.id) {
-            return None;
+    /// Returns the random id of the cluster, unless an earlier release has founded that.
+    pub(crate) fn cluster_id(&self) -> Option<u64> {
+        self.profile(CLUSTER)?.name.parse().ok()
+    }
+
+    /// Returns the operation that gives a new or restored cluster this id; none for any other cluster.
+    pub(crate) fn founding(&self, id: u64) -> Option<Operation> {
+        let profile = MemberProfile { name: id.to_string(), client_urls: Vec::new() };
+        self.profiles.is_empty().then_some(Operation::Publish(CLUSTER, profile))
+    }
+
+    /// Notes that a request is applied. Fails if the network has duplicated it, or too many later ones have overtaken it.
+    pub(crate) fn admit(&mut self, id: RequestId) -> Result<(), Error> {
+        if self.applied.first_time(id) { Ok(()) } else { Err(Error::Timeout) }
+    }
+
+    /// Executes an operation in one step.
+    pub(crate) fn execute(&mut self, operation: &Operation, audience: Audience) -> Result<KvResponse, Error> {
+        at_once(self.execute_metered(operation, audience, UNLIMITED))
+    }
+
+    /// Makes those searches of an operation that may take long.
+    pub(crate) async fn survey(&self, operation: &Operation, meter: &Meter) -> Vec<Survey> {
+        let few = self.store.batches.few_keys();
+        let mut surveys = Vec::new();
+
+        for search in operation.searches() {
+            if surveys.len() < MAX_SURVEYS && !matches!(search.span(), KeySpan::Key(_)) {
+                match self.store.count_up_to(search.span(), few) {
+                    Some(count) => meter.charge(WRITE + count).await,
+                    None => surveys.push(self.store.survey(search, meter).await),
+                }
+            }
         }
-        Some(self.execute(&command.operation, audience))
+        surveys
+    }
+
+    /// Makes the changes of a large operation.
+    pub(crate) async fn decide(
+        &mut self,
+        operation: &Operation,
+        surveys: Vec<Survey>,
+        meter: &Meter,
+    ) -> Result<KvResponse, Error> {
+        self.store.surveys = surveys;
+        let result = self.execute_metered(operation, Audience::Nobody, meter).await;
+        self.store.surveys.clear();
+        result
     }
 
     /// Executes an operation. One that fails changes nothing.
-    pub(crate) fn execute(&mut self, operation: &Operation, audience: Audience) -> Result<KvResponse, Error> {
+    pub(crate) async fn execute_metered(
+        &mut self,
+        operation: &Operation,
+        audience: Audience,
+        meter: &Meter,
+    ) -> Result<KvResponse, Error> {
         if !matches!(operation, Operation::Raise(_) | Operation::Clear(_) | Operation::Publish(..)) {
             self.check_alarm(AlarmKind::Corrupt)?;
         }
@@ -104,25 +170,34 @@ impl KvState {
             self.check_alarm(AlarmKind::NoSpace)?;
         }
 
-        match operation {
+        let mut execution = Execution { txn: self.store.begin(), audience, meter };
+        let result = match operation {
             Operation::Put(put) => {
-                self.check_put(put)?;
-                Ok(KvResponse::Put(self.transact(|state, write_txn| state.put(write_txn, put))))
+                // As in etcd, the lease is checked first here, and last in a transaction.
+                self.check_lease(put).and_then(|()| self.check_key(put))?;
+                Ok(KvResponse::Put(self.put(&mut execution, put)))
             }
-            Operation::DeleteRange(delete) => {
-                Ok(KvResponse::DeleteRange(self.transact(|state, write_txn| state.delete(write_txn, delete))))
+            Operation::DeleteRange(delete) => self.delete(&mut execution, delete).await.map(KvResponse::DeleteRange),
+            Operation::Txn(request) => {
+                let plan = bounded_plan(&self.store, request, meter).await?;
+                self.txn(&mut execution, plan).await
             }
-            Operation::Txn(request) => self.txn(bounded_plan(&self.store, request)?, audience),
-            Operation::UnboundedTxn(request) => self.txn(txn::plan(&self.store, request), audience),
+            Operation::UnboundedTxn(request) => {
+                let plan = txn::plan(&self.store, request, meter).await;
+                self.txn(&mut execution, plan).await
+            }
             Operation::Compact { revision } => self.store.compact(*revision).map(|()| KvResponse::Compact),
             Operation::LeaseGrant { id, ttl } => self.grant(*id, *ttl),
-            Operation::LeaseRevoke { id } => self.revoke(*id),
+            Operation::LeaseRevoke { id } => self.revoke(&mut execution, *id).await,
             Operation::Raise(alarm) => self.raise(*alarm),
             Operation::Clear(alarm) => {
                 Ok(KvResponse::Admin(AdminResponse::Alarms(Vec::from_iter(self.alarms.take(alarm)))))
             }
             Operation::Publish(member, profile) => Ok(self.publish(*member, profile)),
-        }
+        };
+
+        self.store.commit(execution.txn);
+        result
     }
 
     fn raise(&mut self, alarm: Alarm) -> Result<KvResponse, Error> {
@@ -144,39 +219,40 @@ impl KvState {
         KvResponse::Admin(AdminResponse::Done)
     }
 
-    /// Runs a closure whose changes share one revision.
-    fn transact<T>(&mut self, run: impl FnOnce(&mut Self, &mut WriteTxn) -> T) -> T {
-        let mut write_txn = self.store.begin();
-        let result = run(self, &mut write_txn);
-        self.store.commit(write_txn);
-        result
-    }
-
-    fn check_put(&self, put: &KvPutRequest) -> Result<(), Error> {
+    fn check_key(&self, put: &KvPutRequest) -> Result<(), Error> {
         if (put.ignore_value || put.ignore_lease) && !self.store.contains(&put.key) {
             return Err(Error::KeyNotFound);
         }
-        if put.lease != 0 && self.leases.get(put.lease).is_none() {
+        Ok(())
+    }
+
+    fn check_lease(&self, put: &KvPutRequest) -> Result<(), Error> {
+        if put.lease != 0 && self.leases.ttl(put.lease).is_none() {
             return Err(Error::LeaseNotFound);
         }
 
         Ok(())
     }
 
-    fn put(&mut self, write_txn: &mut WriteTxn, put: &KvPutRequest) -> KvPutResponse {
-        let Replaced { pair, old_lease, new_lease } = self.store.put(write_txn, put);
-        self.leases.attach(&put.key, old_lease, new_lease);
-        KvPutResponse { prev_kv: pair }
+    fn put(&mut self, execution: &mut Execution<'_>, put: &KvPutRequest) -> KvPutResponse {
+        KvPutResponse { prev_kv: self.store.put(&mut execution.txn, put) }
     }
 
-    fn delete(&mut self, write_txn: &mut WriteTxn, delete: &KvDeleteRequest) -> KvDeleteResponse {
-        let removed = self.store.delete(write_txn, &delete.span);
-        for kv in &removed {
-            self.leases.detach(&kv.key, kv.lease);
+    async fn delete(
+        &mut self,
+        execution: &mut Execution<'_>,
+        delete: &KvDeleteRequest,
+    ) -> Result<KvDeleteResponse, Error> {
+        let mut response = KvDeleteResponse::default();
+        if execution.audience == Audience::Client {
+            let projection = if delete.prev_kv { Projection::Full } else { Projection::CountOnly };
+            let read = KvRangeRequest { projection, ..KvRangeRequest::new(delete.span.clone()) };
+            let found = self.store.range(&read, execution.meter).await?;
+            response = KvDeleteResponse { deleted: found.count, prev_kvs: found.kvs };
         }
 
-        let deleted = i64::try_from(removed.len()).expect("a count of things in memory fits");
-        KvDeleteResponse { deleted, prev_kvs: if delete.prev_kv { removed } else { Vec::new() } }
+        self.store.delete(&mut execution.txn, &delete.span, execution.meter).await;
+        Ok(response)
     }
 
     fn grant(&mut self, id: i64, ttl: i64) -> Result<KvResponse, Error> {
@@ -190,72 +266,51 @@ impl KvState {
     }
 
     /// Ends a lease and deletes its keys at one revision.
-    fn revoke(&mut self, id: i64) -> Result<KvResponse, Error> {
-        let lease = self.leases.remove(id).ok_or(Error::LeaseNotFound)?;
-        self.transact(|state, write_txn| {
-            for key in lease.keys {
-                state.store.delete(write_txn, &KeySpan::Key(key));
-            }
-        });
+    async fn revoke(&mut self, execution: &mut Execution<'_>, id: i64) -> Result<KvResponse, Error> {
+        if !self.leases.remove(id) {
+            return Err(Error::LeaseNotFound);
+        }
+
+        self.store.delete_attached(&mut execution.txn, id, execution.meter).await;
         Ok(KvResponse::LeaseRevoke)
     }
 
-    /// Reads keys.
-    pub(crate) fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
-        self.check_alarm(AlarmKind::Corrupt)?;
-        self.store.range(request)
-    }
-
-    fn txn(&mut self, plan: TxnPlan<'_>, audience: Audience) -> Result<KvResponse, Error> {
+    async fn txn(&mut self, execution: &mut Execution<'_>, plan: TxnPlan<'_>) -> Result<KvResponse, Error> {
         // The store cannot roll back, so all that could fail is checked before the first write.
         self.check_plan(&plan)?;
-        self.transact(|state, write_txn| state.execute_plan(write_txn, plan, audience)).map(KvResponse::Txn)
-    }
-
-    /// Runs a transaction without writes.
-    pub(crate) fn read_txn(&self, request: &KvTxnRequest) -> Result<KvTxnResponse, Error> {
-        self.check_alarm(AlarmKind::Corrupt)?;
-        self.read_plan(&bounded_plan(&self.store, request)?)
-    }
-
-    fn read_plan(&self, plan: &TxnPlan<'_>) -> Result<KvTxnResponse, Error> {
-        let answer = |step: &TxnStep<'_>| match step {
-            TxnStep::Range(range) => Some(self.range(range).map(OpResponse::Range)),
-            TxnStep::Txn(inner) => Some(self.read_plan(inner).map(OpResponse::Txn)),
-            TxnStep::Put(_) | TxnStep::DeleteRange(_) => None,
-        };
-
-        let responses = plan.steps.iter().filter_map(answer).collect::<Result<_, _>>()?;
-        Ok(KvTxnResponse { succeeded: plan.succeeded, responses })
+        self.execute_plan(execution, plan).await.map(KvResponse::Txn)
     }
 
     /// Checks that all operations of a plan are possible, before the first is executed.
     fn check_plan(&self, plan: &TxnPlan<'_>) -> Result<(), Error> {
-        plan.steps.iter().try_for_each(|step| match step {
-            TxnStep::Range(range) => self.store.check_revision(range.revision),
-            TxnStep::Put(put) => self.check_put(put),
-            TxnStep::DeleteRange(_) => Ok(()),
-            TxnStep::Txn(inner) => self.check_plan(inner),
+        // As in etcd, the mistake of a put is reported before that of a read.
+        plan.check(&|step| {
+            if let TxnStep::Put(put) = step { self.check_key(put).and_then(|()| self.check_lease(put)) } else { Ok(()) }
+        })?;
+        plan.check(&|step| {
+            if let TxnStep::Range(range) = step { self.store.check_revision(range.revision) } else { Ok(()) }
         })
     }
 
-    fn execute_plan(
-        &mut self,
-        write_txn: &mut WriteTxn,
-        plan: TxnPlan<'_>,
-        audience: Audience,
-    ) -> Result<KvTxnResponse, Error> {
-        let mut responses = Vec::with_capacity(plan.steps.len());
-        for step in plan.steps {
-            responses.push(match step {
-                TxnStep::Range(_) if audience == Audience::Nobody => continue,
-                TxnStep::Range(range) => OpResponse::Range(self.range(range)?),
-                TxnStep::Put(put) => OpResponse::Put(self.put(write_txn, put)),
-                TxnStep::DeleteRange(delete) => OpResponse::DeleteRange(self.delete(write_txn, delete)),
-                TxnStep::Txn(inner) => OpResponse::Txn(self.execute_plan(write_txn, inner, audience)?),
-            });
-        }
+    fn execute_plan<'a>(
+        &'a mut self,
+        execution: &'a mut Execution<'_>,
+        plan: TxnPlan<'a>,
+    ) -> Boxed<'a, Result<KvTxnResponse, Error>> {
+        Box::pin(async move {
+            let mut responses = Vec::with_capacity(plan.steps.len());
+            for step in plan.steps {
+                execution.meter.charge(WRITE).await;
+                responses.push(match step {
+                    TxnStep::Range(_) if execution.audience == Audience::Nobody => continue,
+                    TxnStep::Range(range) => OpResponse::Range(self.store.range(range, execution.meter).await?),
+                    TxnStep::Put(put) => OpResponse::Put(self.put(execution, put)),
+                    TxnStep::DeleteRange(delete) => OpResponse::DeleteRange(self.delete(execution, delete).await?),
+                    TxnStep::Txn(inner) => OpResponse::Txn(self.execute_plan(execution, inner).await?),
+                });
+            }
 
-        Ok(KvTxnResponse { succeeded: plan.succeeded, responses })
+            Ok(KvTxnResponse { succeeded: plan.succeeded, responses })
+        })
     }
 }

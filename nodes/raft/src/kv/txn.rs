@@ -1,44 +1,40 @@
 //! Transactions: validation, and the choice of the operations to execute.
 
-use super::api::{
-    Error, KeySpan, KvDeleteRequest, KvPair, KvPutRequest, KvRangeRequest, KvTxnRequest, MAX_TXN_OPS, Operand,
-    Relation, TxnCondition, TxnOp,
-};
+use super::api::{Error, KeySpan, KvDeleteRequest, KvPutRequest, KvRangeRequest, KvTxnRequest, MAX_TXN_OPS, TxnOp};
 use super::mvcc::Mvcc;
+use super::work::{Boxed, Meter};
 use super::write_set::WriteSet;
 
 /// Checks all that does not depend on the state.
 pub(crate) fn validate(txn: &KvTxnRequest) -> Result<(), Error> {
-    branch_write_sets(txn, MAX_TXN_OPS).map(drop)
+    // As in etcd, a duplicate key is reported only if there is no other mistake.
+    validate_parts(txn, MAX_TXN_OPS)?;
+    write_set(&txn.success)?;
+    write_set(&txn.failure).map(drop)
 }
 
-/// Validates a transaction, and returns the write sets of its success and failure branches.
-fn branch_write_sets(txn: &KvTxnRequest, max_ops: usize) -> Result<(WriteSet, WriteSet), Error> {
+fn validate_parts(txn: &KvTxnRequest, max_ops: usize) -> Result<(), Error> {
     let longest = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
     let max_nested = max_ops.checked_sub(longest).ok_or(Error::TooManyOps)?;
 
     txn.compare.iter().try_for_each(|compare| validate_span(&compare.span))?;
-    Ok((write_set(&txn.success, max_nested)?, write_set(&txn.failure, max_nested)?))
+    txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
+        TxnOp::Range(range) => validate_span(&range.span),
+        TxnOp::Put(put) => validate_put(put),
+        TxnOp::DeleteRange(delete) => validate_span(&delete.span),
+        TxnOp::Txn(inner) => validate_parts(inner, max_nested),
+    })
 }
 
-/// Validates the operations of a branch, and collects the keys that they write.
-fn write_set(ops: &[TxnOp], max_nested: usize) -> Result<WriteSet, Error> {
+/// Collects the keys that the operations of a branch write.
+fn write_set(ops: &[TxnOp]) -> Result<WriteSet, Error> {
     let mut all = WriteSet::default();
     for op in ops {
         match op {
-            TxnOp::Range(range) => validate_span(&range.span)?,
-            TxnOp::Put(put) => {
-                validate_put(put)?;
-                all.put(&put.key)?;
-            }
-            TxnOp::DeleteRange(delete) => {
-                validate_span(&delete.span)?;
-                all.delete(&delete.span)?;
-            }
-            TxnOp::Txn(inner) => {
-                let (success, failure) = branch_write_sets(inner, max_nested)?;
-                all.merge_branches(&success, &failure)?;
-            }
+            TxnOp::Range(_) => {}
+            TxnOp::Put(put) => all.put(&put.key)?,
+            TxnOp::DeleteRange(delete) => all.delete(&delete.span)?,
+            TxnOp::Txn(inner) => all.merge_branches(&write_set(&inner.success)?, &write_set(&inner.failure)?)?,
         }
     }
 
@@ -68,6 +64,15 @@ pub(crate) struct TxnPlan<'a> {
     pub(crate) steps: Vec<TxnStep<'a>>,
 }
 
+impl TxnPlan<'_> {
+    /// Checks each operation, also the nested ones, in order.
+    pub(crate) fn check(&self, check: &impl Fn(&TxnStep<'_>) -> Result<(), Error>) -> Result<(), Error> {
+        self.steps
+            .iter()
+            .try_for_each(|step| if let TxnStep::Txn(inner) = step { inner.check(check) } else { check(step) })
+    }
+}
+
 /// An operation to execute.
 #[derive(Debug)]
 pub(crate) enum TxnStep<'a> {
@@ -78,44 +83,22 @@ pub(crate) enum TxnStep<'a> {
 }
 
 /// Evaluates all conditions, including nested ones, on the present state.
-pub(crate) fn plan<'a>(store: &Mvcc, txn: &'a KvTxnRequest) -> TxnPlan<'a> {
-    let succeeded = txn.compare.iter().all(|compare| holds(store, compare));
-    let ops = if succeeded { &txn.success } else { &txn.failure };
+pub(super) fn plan<'a: 'b, 'b>(store: &'b Mvcc, txn: &'a KvTxnRequest, meter: &'b Meter) -> Boxed<'b, TxnPlan<'a>> {
+    Box::pin(async move {
+        let mut succeeded = true;
+        for condition in &txn.compare {
+            succeeded = succeeded && store.holds(condition, meter).await;
+        }
 
-    let step = |op: &'a TxnOp| match op {
-        TxnOp::Range(range) => TxnStep::Range(range),
-        TxnOp::Put(put) => TxnStep::Put(put),
-        TxnOp::DeleteRange(delete) => TxnStep::DeleteRange(delete),
-        TxnOp::Txn(inner) => TxnStep::Txn(plan(store, inner)),
-    };
-
-    TxnPlan { succeeded, steps: ops.iter().map(step).collect() }
-}
-
-/// Returns true if a condition holds for every key of its span.
-fn holds(store: &Mvcc, compare: &TxnCondition) -> bool {
-    let mut found = store.visible(&compare.span, i64::MAX).peekable();
-    if found.peek().is_some() {
-        return found.all(|kv| relates(&kv, compare));
-    }
-
-    // As in etcd, all numbers of a missing key are zero, and any comparison of its value fails.
-    !matches!(compare.operand, Operand::Value(_)) && relates(&KvPair::default(), compare)
-}
-
-fn relates(kv: &KvPair, compare: &TxnCondition) -> bool {
-    let ordering = match &compare.operand {
-        Operand::Version(version) => kv.version.cmp(version),
-        Operand::Create(revision) => kv.create_revision.cmp(revision),
-        Operand::Mod(revision) => kv.mod_revision.cmp(revision),
-        Operand::Value(value) => kv.value.cmp(value),
-        Operand::Lease(lease) => kv.lease.cmp(lease),
-    };
-
-    match compare.relation {
-        Relation::Equal => ordering.is_eq(),
-        Relation::NotEqual => ordering.is_ne(),
-        Relation::Greater => ordering.is_gt(),
-        Relation::Less => ordering.is_lt(),
-    }
+        let mut steps = Vec::new();
+        for op in if succeeded { &txn.success } else { &txn.failure } {
+            steps.push(match op {
+                TxnOp::Range(range) => TxnStep::Range(range),
+                TxnOp::Put(put) => TxnStep::Put(put),
+                TxnOp::DeleteRange(delete) => TxnStep::DeleteRange(delete),
+                TxnOp::Txn(inner) => TxnStep::Txn(plan(store, inner, meter).await),
+            });
+        }
+        TxnPlan { succeeded, steps }
+    })
 }

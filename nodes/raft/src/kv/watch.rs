@@ -4,28 +4,25 @@
 //! had all events: then it waits in an index by key. A change moves it to the backlog of its stream, from which it
 //! reads on as far as the stream's window allows. So a client that does not read costs no more than its window.
 
+mod reading;
 mod synced;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use byteview::ByteView;
 use grudge_nodes_core::replica::ClientId;
 use grudge_nodes_core::replica::bugs::Bug;
 
+use self::reading::Reading;
 use self::synced::SyncedWatches;
-use super::api::{KeySpan, KvEvent, StreamRequest, StreamResponse, WatchSpec};
+use super::api::{KeySpan, StreamRequest, StreamResponse, WatchSpec};
 use super::config::BatchScale;
 use super::mvcc::{Mvcc, Revision};
+use super::work::COPY;
 
 /// The maximum number of responses with events that a stream may have unacknowledged.
 const WINDOW: usize = 8;
-/// A response ends with the revision in which it reaches this size, or has looked at this number of changes.
-const BATCH_BYTES: usize = 1 << 20;
-const BATCH_CHANGES: usize = 10_000;
-/// If a revision has more changes, a watch of few keys looks at those instead.
-const MANY_CHANGES: i64 = 32;
 
 /// Identifies a watch among those of all streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,8 +38,17 @@ pub(super) struct Watchers {
     synced: SyncedWatches,
     /// The revision up to which the synced watches have had all events.
     revision: i64,
-    /// The streams that may have something to send.
+    /// The number of changes of the next revision that have woken their watches.
+    noticed: i64,
+    /// The streams that may have something to send. They take turns.
     ready: BTreeSet<ClientId>,
+    last_served: Option<ClientId>,
+    /// The streams that have asked for their progress while `revision` was behind the store's.
+    awaiting_progress: BTreeSet<ClientId>,
+    /// The watches that wait for the sweep of a large deletion, by its revision.
+    parked: BTreeSet<(i64, WatchKey)>,
+    /// Set if a piece of work was not enough. The next one waits for [`Watchers::resume`].
+    is_busy: bool,
     responses: Vec<(ClientId, StreamResponse)>,
     batches: BatchScale,
     bugs: Vec<Bug>,
@@ -54,6 +60,10 @@ struct WatchStream {
     watches: BTreeMap<i64, WatchSpec>,
     /// The watches that are not synced; they take turns.
     backlog: VecDeque<i64>,
+    /// The responses that are being read, by the ids of their watches.
+    readings: BTreeMap<i64, Reading>,
+    /// The watches that are neither synced nor in the backlog, since they wait for a sweep.
+    parked: BTreeSet<i64>,
     next_id: i64,
     /// The number of responses with events that the client has not taken yet.
     unacknowledged: usize,
@@ -71,23 +81,50 @@ impl Watchers {
     }
 
     pub(super) fn is_index_whole(&self) -> bool {
-        let behind: usize = self.streams.values().map(|stream| stream.backlog.len()).sum();
+        let behind: usize = self.streams.values().map(|stream| stream.backlog.len() + stream.parked.len()).sum();
         self.synced.all().len() + behind == self.count()
     }
 
-    /// Handles a request. [`Watchers::responses`] must have been called since the store last changed.
+    /// Returns true if work is left for the next tick.
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    /// Allows another piece of work.
+    pub(super) fn resume(&mut self) {
+        self.is_busy = false;
+    }
+
+    /// Handles a request.
     pub(super) fn request(&mut self, store: &Mvcc, client: ClientId, request: StreamRequest) {
-        self.revision = store.revision();
+        if self.streams.is_empty() {
+            self.skip_history(store);
+        }
         self.ready.insert(client);
 
         let stream = self.streams.entry(client).or_default();
         match request {
-            StreamRequest::Create(watch) => self.responses.push((client, stream.create(watch, self.revision))),
+            StreamRequest::Create(watch) => {
+                let is_compacted = watch.start_revision != 0 && watch.start_revision < store.compacted();
+                let response = stream.create(watch, store.revision());
+                self.responses.push((client, response.clone()));
+
+                // Revisions that are only retained for earlier watches are gone for this one.
+                if let StreamResponse::Created(id) = response
+                    && is_compacted
+                    && !self.bugs.contains(&Bug::WatchSkipCompacted)
+                {
+                    stream.backlog.pop_back();
+                    self.responses.push((client, stream.end_compacted(id, store)));
+                }
+            }
 
             StreamRequest::Cancel(id) => {
                 let Some(watch) = stream.watches.remove(&id) else { return };
                 if !self.synced.remove(WatchKey { client, id }, &watch.span) {
                     stream.backlog.retain(|other| *other != id);
+                    stream.readings.remove(&id);
+                    stream.parked.remove(&id);
                 }
                 self.responses.push((client, StreamResponse::Canceled(id)));
             }
@@ -95,6 +132,7 @@ impl Watchers {
             // The answer has to wait until every watch of the stream has caught up.
             StreamRequest::Progress => stream.progress_requested = true,
 
+            StreamRequest::Notify if self.revision < store.revision() => {}
             StreamRequest::Notify => {
                 let is_due =
                     |watch: &&WatchSpec| watch.options.progress_notify && stream.has_reached(watch, self.revision);
@@ -118,25 +156,78 @@ impl Watchers {
         if !self.bugs.contains(&Bug::WatchSnapshot) {
             self.fall_behind(self.synced.all());
         }
+        self.skip_history(store);
+    }
+
+    fn skip_history(&mut self, store: &Mvcc) {
         self.revision = store.revision();
+        self.noticed = 0;
     }
 
     /// Takes the responses that are due. Call it after each command, so that no compaction overtakes a synced watch.
     pub(super) fn responses(&mut self, store: &Mvcc) -> Vec<(ClientId, StreamResponse)> {
         if self.streams.is_empty() {
             self.ready.clear();
+            self.is_busy = false;
             return Vec::new();
         }
 
-        // A change only wakes the watches of its key. They read their events from the history themselves.
-        let changed = store.changes_from(self.revision + 1).map(|(_, key)| &key[..]);
-        self.fall_behind(self.synced.watching(changed.collect()));
-        self.revision = store.revision();
+        if !self.is_busy {
+            self.wake_watches(store);
 
-        while let Some(client) = self.ready.pop_first() {
-            self.serve(store, client);
+            let mut allowance = self.batches.piece();
+            while allowance > 0
+                && let Some(client) = self.next_ready()
+            {
+                self.serve(store, client, &mut allowance);
+            }
+            self.is_busy = !self.ready.is_empty() || self.revision < store.revision();
         }
         std::mem::take(&mut self.responses)
+    }
+
+    /// Wakes the watches of the keys that the next changes concern. They read their events from the history themselves.
+    fn wake_watches(&mut self, store: &Mvcc) {
+        self.unpark(store);
+
+        // The changes of a large deletion are not listed yet, so each watch has to see whether it is concerned.
+        if store.unswept_revisions().next_back() > Some(self.revision) {
+            self.fall_behind(self.synced.all());
+            self.skip_history(store);
+        }
+
+        let first = Revision { main: self.revision + 1, sub: self.noticed };
+        let mut changes = store.changes_from(first);
+
+        let keys = changes.by_ref().take(self.batches.piece() / COPY).map(|(_, key)| &key[..]);
+        self.fall_behind(self.synced.watching(keys.collect()));
+
+        let next = changes.next().map_or(Revision::first_of(store.revision() + 1), |(at, _)| at);
+        self.revision = next.main - 1;
+        self.noticed = next.sub;
+
+        if self.revision == store.revision() {
+            self.ready.append(&mut self.awaiting_progress);
+        }
+    }
+
+    fn unpark(&mut self, store: &Mvcc) {
+        let oldest = store.unswept_revisions().next().unwrap_or(i64::MAX);
+        while let Some(&(_, WatchKey { client, id })) = self.parked.first().filter(|(revision, _)| *revision < oldest) {
+            self.parked.pop_first();
+            if let Some(stream) = self.streams.get_mut(&client) {
+                stream.backlog.extend(stream.parked.take(&id));
+                self.ready.insert(client);
+            }
+        }
+    }
+
+    fn next_ready(&mut self) -> Option<ClientId> {
+        let later = self.last_served.and_then(|last| self.ready.range(last..).find(|client| **client != last));
+        let client = *later.or(self.ready.first())?;
+
+        self.last_served = Some(client);
+        self.ready.take(&client)
     }
 
     /// Moves synced watches to the backlogs of their streams.
@@ -154,7 +245,7 @@ impl Watchers {
     }
 
     /// Lets the watches in the backlog of a stream take turns, until they are synced or the window is full.
-    fn serve(&mut self, store: &Mvcc, client: ClientId) {
+    fn serve(&mut self, store: &Mvcc, client: ClientId, allowance: &mut usize) {
         let Some(stream) = self.streams.get_mut(&client) else { return };
 
         while stream.unacknowledged < WINDOW
@@ -163,16 +254,26 @@ impl Watchers {
             let watch = stream.watches.get_mut(&id).expect("the backlog has only watches of its stream");
 
             // Events that the watch has not had may be gone, so it must end rather than skip them.
-            if watch.start_revision < store.compacted() && !self.bugs.contains(&Bug::WatchSkipCompacted) {
-                stream.watches.remove(&id);
-                self.responses.push((client, StreamResponse::Compacted { id, revision: store.compacted() }));
+            if watch.start_revision < store.retained() && !self.bugs.contains(&Bug::WatchSkipCompacted) {
+                self.responses.push((client, stream.end_compacted(id, store)));
                 continue;
             }
 
-            let events = read_batch(store, watch, self.batches);
-            let behind = watch.start_revision <= store.revision();
+            let mut reading = stream.readings.remove(&id).unwrap_or_else(|| Reading::new(watch));
+            let Some(events) = reading.advance(store, watch, allowance) else {
+                stream.readings.insert(id, reading);
+                stream.backlog.push_back(id);
+                self.ready.insert(client);
+                return;
+            };
+
+            let swept = store.swept_revision(&watch.span);
+            let behind = watch.start_revision <= swept;
             if behind {
                 stream.backlog.push_back(id);
+            } else if swept < store.revision() {
+                stream.parked.insert(id);
+                self.parked.insert((swept + 1, WatchKey { client, id }));
             } else {
                 self.synced.insert(WatchKey { client, id }, &watch.span);
             }
@@ -184,7 +285,11 @@ impl Watchers {
             }
         }
 
-        if stream.progress_requested && stream.watches.values().all(|watch| stream.has_reached(watch, self.revision)) {
+        if stream.progress_requested && self.revision < store.revision() {
+            self.awaiting_progress.insert(client);
+        } else if stream.progress_requested
+            && stream.watches.values().all(|watch| stream.has_reached(watch, self.revision))
+        {
             stream.progress_requested = false;
             self.responses.push((client, StreamResponse::Progress(None)));
         }
@@ -216,64 +321,16 @@ impl WatchStream {
         StreamResponse::Created(id)
     }
 
+    /// Ends a watch that is neither synced nor in the backlog, since its next revision is compacted.
+    fn end_compacted(&mut self, id: i64, store: &Mvcc) -> StreamResponse {
+        self.watches.remove(&id);
+        self.readings.remove(&id);
+        StreamResponse::Compacted { id, revision: store.compacted() }
+    }
+
     /// Returns true if a progress notification at this revision is neither ahead of the watch (etcd issue 15220), nor
     /// before its start (issue 20221).
     fn has_reached(&self, watch: &WatchSpec, revision: i64) -> bool {
-        self.backlog.is_empty() && watch.start_revision <= revision + 1
+        self.backlog.is_empty() && self.parked.is_empty() && watch.start_revision <= revision + 1
     }
-}
-
-/// Iterates over the changes from a revision on. Of a large revision, it may leave out those beyond the span.
-fn candidates<'a>(store: &'a Mvcc, span: &'a KeySpan, from: i64) -> impl Iterator<Item = (Revision, &'a ByteView)> {
-    let mut changes = store.changes_from(from);
-    let mut found = Vec::new().into_iter();
-
-    std::iter::from_fn(move || {
-        if let Some(change) = found.next() {
-            return Some(change);
-        }
-
-        let (at, key) = changes.next()?;
-        if at.sub == MANY_CHANGES
-            && let Some(rest) = store.changes_within(span, Revision { sub: at.sub + 1, ..at })
-        {
-            found = rest.into_iter();
-            changes = store.changes_from(at.main + 1);
-        }
-        Some((at, key))
-    })
-}
-
-/// Reads the events of one response, and moves the watch past them.
-fn read_batch(store: &Mvcc, watch: &mut WatchSpec, batches: BatchScale) -> Vec<KvEvent> {
-    let mut events = Vec::new();
-    let mut bytes = 0;
-    let mut last_revision = 0;
-
-    for (count, (at, key)) in candidates(store, &watch.span, watch.start_revision).enumerate() {
-        // A response ends only between revisions, so that a client sees a transaction as a whole.
-        if at.main != last_revision && (bytes >= batches.of(BATCH_BYTES) || count >= batches.of(BATCH_CHANGES)) {
-            watch.start_revision = at.main;
-            return events;
-        }
-        last_revision = at.main;
-
-        if !watch.span.contains(key) {
-            continue;
-        }
-        let Some(mut event) = store.change(at, key) else { continue };
-        if !watch.options.prev_kv {
-            event.prev_kv = None;
-        }
-
-        let filtered = if event.is_deletion() { watch.options.no_delete } else { watch.options.no_put };
-        if !filtered {
-            bytes += event.prev_kv.iter().chain([&event.kv]).map(|kv| kv.key.len() + kv.value.len()).sum::<usize>();
-            events.push(event);
-        }
-    }
-
-    // The history is read to its end. A watch that starts in the future keeps its start.
-    watch.start_revision = watch.start_revision.max(store.revision() + 1);
-    events
 }

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_nodes_core::replica::replicated_log::{Position, ReplicatedLog, Term};
 use grudge_nodes_core::replica::roster::MemberId;
+use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::Raft;
 use super::joining::Standing;
@@ -24,6 +24,11 @@ impl Raft {
             RoleState::Leader(_) => true,
             _ => self.leader.is_some() && self.now < self.leader_heard + self.timeouts.election_min,
         }
+    }
+
+    /// Returns the time since it has last heard a leader, or else since its start; zero while it leads.
+    pub fn since_leader(&self, now: Time) -> Time {
+        if matches!(self.state, RoleState::Leader(_)) { Time::ZERO } else { now.saturating_sub(self.leader_heard) }
     }
 
     /// Returns true for a voter, and for a member that was one before a change that may not be committed. The others

@@ -19,7 +19,7 @@ pub(super) enum Topic {
     Prefix(String),
     Sessions,
     Catalog,
-    /// The instances of the service with this name, with their nodes and checks.
+    /// The instances of the service with this name in lower case, with their nodes and checks.
     Service(String),
     Authority,
     /// The certificates of services.
@@ -102,10 +102,16 @@ pub(super) enum Outcome {
 }
 
 pub(super) enum Refusal {
-    Operation { op_index: usize, key: String, failure: KvFailure },
+    Operation {
+        op_index: usize,
+        key: String,
+        failure: KvFailure,
+    },
     Intention(IntentionRefusal),
     UnknownSession(String),
     UnknownService(String),
+    /// The same mistake in a write to the catalogue, where Consul has another status for it.
+    UnregisteredService(String),
     Unhealthy,
     NotFound,
     NoTimeToLive,
@@ -257,15 +263,19 @@ impl Applying<'_> {
 
         self.changed(Topic::Catalog);
         names.into_iter().for_each(|name| self.changed(Topic::Service(name)));
-        self.end_unhealthy_sessions();
+        self.end_unhealthy_sessions(node);
         Ok(())
     }
 
-    fn register(&mut self, node: &str, new: CatalogNode, keep_node: bool) -> Result<(), Refusal> {
+    fn register(
+        &mut self,
+        node: &str,
+        new: CatalogNode,
+        keep_node: bool,
+        unknown: fn(String) -> Refusal,
+    ) -> Result<(), Refusal> {
         let ids = self.state.catalog.concerned_by(node, &new, keep_node);
-        self.change_catalog(node, &ids, |catalog| {
-            catalog.register(node, new, keep_node).map_err(Refusal::UnknownService)
-        })
+        self.change_catalog(node, &ids, |catalog| catalog.register(node, new, keep_node).map_err(unknown))
     }
 
     fn register_at_agent(&mut self, node: &str, mut new: CatalogNode, replaces_checks: bool) -> Result<(), Refusal> {
@@ -279,11 +289,11 @@ impl Applying<'_> {
             }
 
             if replaces_checks {
-                old.checks.retain(|_, check| !new.services.contains_key(&check.service));
+                new.services.keys().for_each(|service| old.remove_checks_of(service));
             }
         }
 
-        self.register(node, new, true)
+        self.register(node, new, true, Refusal::UnknownService)
     }
 
     fn deregister(&mut self, node: &str, item: &CatalogItem) -> Result<(), Refusal> {
@@ -315,9 +325,10 @@ impl Applying<'_> {
         })
     }
 
-    /// Ends the sessions whose node or checks have failed.
-    fn end_unhealthy_sessions(&mut self) {
-        let unhealthy = self.state.sessions.iter().filter(|(_, session)| !self.state.is_healthy(session));
+    /// Ends the sessions of a node if it is gone, or their checks have failed.
+    fn end_unhealthy_sessions(&mut self, node: &str) {
+        let unhealthy =
+            self.state.sessions.iter().filter(|(_, session)| session.node == node && !self.state.is_healthy(session));
         let ids: Vec<String> = unhealthy.map(|(id, _)| id.clone()).collect();
         for id in &ids {
             self.end_session(id);
@@ -350,7 +361,9 @@ impl Applying<'_> {
 
             ConsulCommand::EndSession(id) => self.end_session(&id),
 
-            ConsulCommand::Register { node, new, keep_node } => self.register(&node, new, keep_node)?,
+            ConsulCommand::Register { node, new, keep_node } => {
+                self.register(&node, new, keep_node, Refusal::UnregisteredService)?
+            }
 
             ConsulCommand::RegisterAtAgent { node, new, replaces_checks } => {
                 self.register_at_agent(&node, new, replaces_checks)?;

@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use super::properties::{self, Property};
 use super::settings::{Key, SERVER_IDS, ServerSettings, ServiceSettings, number};
 use super::{ALL_INTERFACES, ZooServer, resolve};
-use crate::command::process::Process;
+use crate::command::process::{Process, refuse_foreign_data};
 use crate::command::{ZooFileArgs, random_number};
 use crate::protocols::zab::{Member, ZabConfig};
 use crate::replica::NodeId;
@@ -21,8 +21,6 @@ const TICK: Duration = Duration::from_secs(3);
 const SNAP_COUNT: u32 = 100_000;
 /// The variables from which `zkServer.sh` takes options for Java, the later one first in rank.
 const FLAG_VARIABLES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
-/// The folder in which Apache ZooKeeper keeps its data.
-const APACHE_FOLDER: &str = "version-2";
 
 impl ZooFileArgs {
     /// Reads the file, and `myid` in its data directory.
@@ -35,7 +33,7 @@ impl ZooFileArgs {
 
         let data = server.data_dir.clone().with_context(|| format!("{file} has no dataDir: add dataDir=DIRECTORY"))?;
         let segments = settings.data_log_dir.clone().unwrap_or_else(|| data.clone());
-        [&data, &segments].into_iter().try_for_each(|dir| refuse_apache_data(dir))?;
+        [&data, &segments].into_iter().try_for_each(|dir| refuse_foreign_data(dir))?;
 
         let id = read_id(&data, server.members.0.is_empty())?;
         let own = server.members.0.get(&id);
@@ -132,18 +130,6 @@ fn read_id(data: &Path, is_alone: bool) -> anyhow::Result<NodeId> {
 
     let id = number(text.trim_start_matches('\u{feff}').trim(), SERVER_IDS);
     id.map(NodeId).map_err(|problem| anyhow!("{}:1: {problem}", path.display()))
-}
-
-/// Refuses to serve an empty tree to somebody who expects that of Apache ZooKeeper.
-fn refuse_apache_data(dir: &Path) -> anyhow::Result<()> {
-    let folder = dir.join(APACHE_FOLDER);
-    let has_files = std::fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_some());
-    ensure!(
-        !has_files,
-        "{} has data of Apache ZooKeeper, which cannot be read: use another directory",
-        folder.display()
-    );
-    Ok(())
 }
 
 fn client_address(server: &ServerSettings, own: Option<&Member>) -> anyhow::Result<Option<SocketAddr>> {

@@ -1,6 +1,7 @@
 //! A `zab` server as a process, from the options of `grudge node` or from ZooKeeper's `zoo.cfg` and `myid`.
 
 mod file;
+mod guards;
 mod jaas;
 mod options;
 mod properties;
@@ -13,7 +14,8 @@ use anyhow::Context;
 use self::settings::ServiceSettings;
 use super::process::{self, Process};
 use crate::frontends::zookeeper::{self, AllowedCommands, FourLetterCommand, Listeners, SecureListener};
-use crate::runtime::driver::{self, StopReason};
+use crate::kind::ReplicaKind;
+use crate::runtime::driver::{self, Charter, StopReason};
 use crate::stores::znode::{ZkConfig, ZkReplica};
 
 /// The address of a listener for which none is named.
@@ -45,6 +47,10 @@ impl ZooServer {
             listeners.plain = Some(driver::listen("clients", address).await?);
         }
         if let Some(port) = settings.secure_port {
+            if let Some(key) = &settings.unknown_tls_key {
+                anyhow::bail!("{}: {}", key.escape_debug(), guards::UNSUPPORTED);
+            }
+
             let acceptor = settings.tls.acceptor()?;
             let address = resolve(settings.secure_address.as_deref().unwrap_or(ALL_INTERFACES), port)?;
             listeners.secure = Some(SecureListener { listener: driver::listen("clients", address).await?, acceptor });
@@ -61,7 +67,17 @@ impl ZooServer {
             commands.push(FourLetterCommand::Isro);
         }
 
-        process::run::<ZkReplica, _>(process, config, |handle| async {
+        let charter = Charter {
+            protocol: ReplicaKind::Zab.name(),
+            cluster: process.cluster.clone(),
+            node: process.id,
+            members: config.zab.peers.iter().copied().collect(),
+            is_joining: config.zab.is_joining,
+            checks_peers: true,
+            restored: None,
+        };
+
+        process::run::<ZkReplica, _>(Process { charter: Some(charter), ..process }, config, |handle| async {
             zookeeper::serve_with(listeners, handle, options).await.context("the ZooKeeper front end failed")
         })
         .await

@@ -1,5 +1,9 @@
 //! `grudge node zab` with options alone.
 
+use std::path::Path;
+
+use anyhow::Context;
+
 use super::ZooServer;
 use super::properties::Property;
 use super::settings::{Key, ServiceSettings};
@@ -8,6 +12,7 @@ use crate::command::{NodeArgs, random_number, wall_ms};
 use crate::protocols::zab;
 use crate::replica::NodeId;
 use crate::replica::address::HostPort;
+use crate::storage::wal::{self, Wal};
 use crate::stores::znode;
 
 impl NodeArgs {
@@ -22,6 +27,9 @@ impl NodeArgs {
         let segments = settings.data_log_dir.clone().unwrap_or_else(|| self.data.clone());
 
         let process = Process { segments, ..self.process()? };
+        if let Some(backup) = &self.kv.restore {
+            restore(backup, &process).with_context(|| format!("cannot restore {}", backup.display()))?;
+        }
 
         // The passwords of sessions follow from this seed, and `--seed` is no secret.
         let config = znode::ZkConfig { seed: random_number()?, ..self.znode_config(wall_ms()?) };
@@ -76,4 +84,17 @@ impl NodeArgs {
         };
         zab::Members(self.advertised_addresses().into_iter().zip(0..).map(member).collect())
     }
+}
+
+/// Gives a member without a log that of a backup, which is a copy of any member's data directory.
+fn restore(backup: &Path, process: &Process) -> anyhow::Result<()> {
+    let (mut log, own) = Wal::open_apart(&process.data, &process.segments)?;
+    if !own.records.is_empty() {
+        tracing::warn!("--restore is ignored, since {} has data already", process.data.display());
+        return Ok(());
+    }
+
+    anyhow::ensure!(wal::exists(backup), "it is no copy of a data directory of zab");
+    let (_, stored) = Wal::open(backup)?;
+    Ok(log.rewrite(&zab::backup::restored_log(&stored, process.id))?)
 }

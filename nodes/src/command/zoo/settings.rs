@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 
-use super::jaas;
 use super::properties::Property;
+use super::{guards, jaas};
 use crate::frontends::zookeeper::tls::{ClientAuth, TlsOptions};
 use crate::frontends::zookeeper::{AllowedCommands, FourLetterCommand, FrontEndOptions};
 use crate::protocols::zab::{Member, MemberRole, Members, ZabConfig};
@@ -24,16 +24,6 @@ const POSITIVE: RangeInclusive<u32> = 1..=i32::MAX as u32;
 /// Keys that choose parts of the Java server, or whose choice the contents of a file make here.
 const WITHOUT_EFFECT: &[&str] = &["serverCnxnFactory", "ssl.keyStore.type", "ssl.trustStore.type"];
 
-/// Keys that switch on protections that are not there. With a mere warning, the server would be open by surprise.
-const PROTECTIONS: &[&str] = &[
-    "sessionRequireClientSASLAuth",
-    "enforce.auth.enabled",
-    "sslQuorum",
-    "quorum.auth.enableSasl",
-    "quorum.auth.learnerRequireSasl",
-    "quorum.auth.serverRequireSasl",
-];
-
 /// The keys that hold for a server however it is started.
 #[derive(Clone, Debug, Default)]
 pub(in crate::command) struct ServiceSettings {
@@ -45,6 +35,8 @@ pub(in crate::command) struct ServiceSettings {
     pub(in crate::command) data_log_dir: Option<PathBuf>,
     pub(super) secure_port: Option<u16>,
     pub(super) secure_address: Option<String>,
+    /// A key without an effect, with which the secure port must not be opened.
+    pub(super) unknown_tls_key: Option<String>,
 }
 
 /// The keys in whose place the command line has options.
@@ -145,6 +137,7 @@ impl ServiceSettings {
             "znode.container.checkIntervalMs" => service.sweep_interval = millis(value)?,
             "skipACL" => service.skips_acl = yes_or_no(value)?,
             "DigestAuthenticationProvider.superDigest" => service.super_digest = Some(digest(value)?),
+            "DigestAuthenticationProvider.enabled" => service.allows_digest = flag(value)?,
             "java.security.auth.login.config" => service.sasl_users = jaas::read(Path::new(value))?,
 
             "maxClientCnxns" => front_end.connections_per_address = number(value, 0..=i32::MAX as usize)?,
@@ -158,14 +151,21 @@ impl ServiceSettings {
             "ssl.trustStore.location" => tls.trust_store.location = Some(path(value)?),
             "ssl.trustStore.password" => tls.trust_store.password = value.to_owned(),
             "ssl.clientAuth" => tls.client_auth = client_auth(value)?,
+            "ssl.enabledProtocols" => tls.versions = Some(names(value)),
+            "ssl.ciphersuites" => tls.cipher_suites = Some(names(value)),
+
+            // As in ZooKeeper 3.8, it is the only version unless a list is given. `TLS` stands for any.
+            "ssl.protocol" if tls.versions.is_none() && value != "TLS" => tls.versions = Some(names(value)),
+            "ssl.protocol" => {}
 
             // The providers of these schemes are always there.
             _ if key.starts_with("authProvider.") && is_built_in_provider(value) => {}
-            _ if PROTECTIONS.contains(&key) && flag(value)? => {
-                return Err("this protection is not supported: remove the key to run without it".to_owned());
+            _ if guards::forbids(key, value) => return Err(guards::UNSUPPORTED.to_owned()),
+            _ if guards::is_switch(key) || WITHOUT_EFFECT.contains(&key) => {}
+            _ if guards::restricts_tls(key, value) => {
+                self.unknown_tls_key = Some(key.to_owned());
+                return Ok(Key::Unknown);
             }
-            _ if PROTECTIONS.contains(&key) => {}
-            _ if WITHOUT_EFFECT.contains(&key) => {}
             _ => return Ok(Key::Unknown),
         }
         Ok(Key::Known)
@@ -219,6 +219,10 @@ fn yes_or_no(text: &str) -> Result<bool, String> {
         "no" | "false" => Ok(false),
         _ => Err(format!("expected `yes` or `no`, not {text:?}")),
     }
+}
+
+fn names(text: &str) -> Vec<String> {
+    text.split(',').map(|name| name.trim().to_owned()).collect()
 }
 
 fn path(text: &str) -> Result<PathBuf, String> {

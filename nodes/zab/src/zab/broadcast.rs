@@ -5,19 +5,34 @@
 //! once it is. Transactions that come while it writes wait, and then share one PROPOSAL, one fsync and one ACK.
 //!
 //! A peer that does not vote gets each transaction once, by INFORM, when it is committed. It acknowledges nothing.
+//! Under load one INFORM has the transactions of several commits, which spares the leader messages and the peer fsyncs.
 
 use bytes::Bytes;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_nodes_core::replica::{NodeId, Time};
 
 use super::core::PeerCore;
-use super::leader::{Barrier, FollowerStage, Leader, LeaderPhase, PendingWrite, gets_proposals};
+use super::leader::{Barrier, FollowerConnection, FollowerStage, Leader, LeaderPhase, PendingWrite, gets_proposals};
 use super::message::{Packet, Txn};
 use super::synchronisation::batches;
 use super::{FollowerLink, ZabEffect, ZabError, ZabRecord, Zxid};
 
 /// A leader steps down when so many bytes of transactions wait for its disk.
 const MAX_WAITING_BYTES: usize = 256 << 20;
+/// The time for which an INFORM may wait for further commits that are under way.
+const INFORM_INTERVAL: Time = Time::from_millis(8);
+
+impl FollowerConnection {
+    /// Sends the committed transactions that the peer has not been sent.
+    fn inform(&mut self, core: &PeerCore, now: Time, committed: Zxid, out: &mut Vec<ZabEffect>) {
+        if self.has_history() && self.sent < committed {
+            for txns in batches(core.log.after(self.sent).take_while(|txn| txn.zxid <= committed)) {
+                self.endpoint.send(now, Packet::Inform(txns), out);
+            }
+            self.sent = committed;
+        }
+    }
+}
 
 impl Leader {
     /// Proposes the next transaction.
@@ -77,6 +92,7 @@ impl Leader {
         // A follower whose history is still on its way gets the proposals behind it. One that has not been sent its
         // history will find them there. A new voter also gets the open proposals that it was not informed of.
         for (_, peer) in self.links.iter_mut().filter(|(id, peer)| peer.has_history() && gets_proposals(core, **id)) {
+            peer.inform(core, now, self.committed, out);
             for txns in batches(core.log.after(peer.sent)) {
                 peer.endpoint.send(now, Packet::Proposal(txns), out);
             }
@@ -117,18 +133,25 @@ impl Leader {
         // The leader delivers first, so that its clients are answered before the followers are told.
         core.deliver(committed, out);
 
-        for peer in self.links.values_mut().filter(|peer| peer.has_history()) {
-            if peer.sent < committed {
-                for txns in batches(core.log.after(peer.sent).take_while(|txn| txn.zxid <= committed)) {
-                    peer.endpoint.send(now, Packet::Inform(txns), out);
-                }
-                peer.sent = committed;
-            } else if let FollowerStage::InSync(_) = peer.stage {
-                // COMMIT follows its proposal on the link, so a follower has the transaction even if it has not
-                // acknowledged it yet.
+        // COMMIT follows its proposal on the link, so a follower has the transaction even if it has not acknowledged it yet.
+        for peer in self.links.values_mut() {
+            if peer.sent >= committed && matches!(peer.stage, FollowerStage::InSync(_)) {
                 peer.endpoint.send(now, Packet::Commit { zxid: committed }, out);
             }
         }
+
+        // A peer that is still joining will be told by UPTODATE how far to deliver, and must have all of that.
+        let is_idle = committed == core.log.last() && self.waiting.is_empty();
+        let is_joining = |peer: &FollowerConnection| !matches!(peer.stage, FollowerStage::InSync(_));
+        if is_idle || now >= self.informed_at + INFORM_INTERVAL || self.links.values().any(is_joining) {
+            self.inform_all(core, now, out);
+        }
+    }
+
+    /// Sends all committed transactions to the peers that do not vote.
+    pub(super) fn inform_all(&mut self, core: &PeerCore, now: Time, out: &mut Vec<ZabEffect>) {
+        self.informed_at = now;
+        self.links.values_mut().for_each(|peer| peer.inform(core, now, self.committed, out));
     }
 
     /// Returns the last transaction that a quorum has acknowledged. An ACK covers all earlier transactions.
@@ -151,12 +174,15 @@ impl Leader {
     /// Sends a message of the state machine to a follower.
     pub(super) fn tell_follower(
         &mut self,
+        core: &PeerCore,
         now: Time,
         link: FollowerLink,
         app: Bytes,
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), ZabError> {
+        let committed = self.committed;
         let peer = self.in_sync(link).ok_or(ZabError::LinkClosed)?;
+        peer.inform(core, now, committed, out);
         peer.endpoint.send(now, Packet::App(app), out);
         Ok(())
     }

@@ -12,7 +12,7 @@ use super::{ZabConfig, ZabRecord, Zxid};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     cluster: String,
-    id: NodeId,
+    pub(super) id: NodeId,
     voters: Vec<NodeId>,
     /// Set if the log was begun by a release that recorded no identity.
     pub(super) is_migrated: bool,

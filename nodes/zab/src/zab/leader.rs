@@ -106,6 +106,8 @@ pub(super) struct Leader {
     /// The last durable transaction of the leader's own log, once its current epoch is durable.
     pub(super) durable: Option<Zxid>,
     pub(super) committed: Zxid,
+    /// The time at which the peers that do not vote were last sent all commits.
+    pub(super) informed_at: Time,
     /// The counter of the last zxid in this epoch.
     pub(super) counter: u32,
     /// The number of the last heartbeat.
@@ -138,6 +140,7 @@ impl Leader {
             writing: VecDeque::new(),
             durable: None,
             committed: core.delivered(),
+            informed_at: now,
             counter: 0,
             beat: 0,
             beat_of_change: 0,
@@ -312,6 +315,7 @@ impl Leader {
             self.drop_link(id, out);
         }
 
+        self.inform_all(core, now, out);
         self.beat += 1;
         for peer in self.links.values_mut() {
             peer.endpoint.ping(self.beat, out);

@@ -52,6 +52,7 @@
 mod address_book;
 mod api;
 mod audit;
+pub mod backup;
 mod broadcast;
 mod configuration;
 mod core;
@@ -153,6 +154,16 @@ impl Zab {
         let result = result.and_then(|()| self.on_time_passed(now, out));
         if let Err(StepDown(reason)) = result {
             self.start_election(now, &reason, out);
+        }
+    }
+
+    /// Lets a peer with an empty log abstain from now on, as if it had been started to join.
+    pub fn rejoin(&mut self) {
+        let was_joining = std::mem::replace(&mut self.core.config.is_joining, true);
+
+        // It has no history, so it serves no clients, and the next step can begin a new election.
+        if !was_joining && self.core.abstains() {
+            self.role = ZabRole::Silent;
         }
     }
 
@@ -422,7 +433,7 @@ impl Zab {
         out: &mut Vec<ZabEffect>,
     ) -> Result<(), ZabError> {
         let ZabRole::Leading(leader) = &mut self.role else { return Err(ZabError::NotLeading) };
-        leader.tell_follower(now, link, app, out)
+        leader.tell_follower(&self.core, now, link, app, out)
     }
 
     /// Returns the followers in sync with this leader; empty on other peers.
@@ -489,6 +500,10 @@ impl Zab {
     /// is already that new, for example on a leader whose state has not been restored from it yet.
     pub fn compact(&mut self, state: Bytes, out: &mut Vec<ZabEffect>) {
         if self.log_len() > 0 {
+            if let ZabRole::Leading(leader) = &mut self.role {
+                leader.inform_all(&self.core, leader.informed_at, out);
+            }
+
             self.core.log.compact(self.core.delivered(), state, self.core.config.retain);
             self.core.rewrite(out);
             out.push(ZabEffect::Reached(Failpoint::ZabSnapshotTaken));

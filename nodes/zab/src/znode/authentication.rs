@@ -28,7 +28,7 @@ impl ZkConnection {
 
     fn add_credential(&mut self, scheme: &str, credential: &[u8], options: &ZkOptions) -> Result<(), ErrorCode> {
         match scheme {
-            "digest" => {
+            "digest" if options.allows_digest => {
                 let id = digest_id(credential);
                 self.caller.is_super |= options.super_digest.as_ref() == Some(&id);
                 self.caller.identify(Scheme::Digest, id)

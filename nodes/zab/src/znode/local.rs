@@ -86,7 +86,7 @@ impl ZkService {
             Some(listing) if node.mzxid == 0 && path == path::CONFIG => {
                 (Some(listing.clone()), Stat { data_length: listing.len() as i32, ..node.stat() })
             }
-            _ => (node.data.clone(), node.stat()),
+            _ => (tree::data_of(path, node), node.stat()),
         }
     }
 

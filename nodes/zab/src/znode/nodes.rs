@@ -1,6 +1,5 @@
 //! The znodes by their paths, in a form whose clone costs little.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -110,9 +109,9 @@ pub struct Znodes {
     /// so that a search follows no pointers to compare.
     levels: Vec<SharedMap<StrView, Arc<Znode>>>,
     /// The paths of each session's ephemeral nodes.
-    ephemerals: BTreeMap<SessionId, BTreeSet<StrView>>,
+    ephemerals: SharedMap<(SessionId, StrView), ()>,
     /// The paths of the nodes that wait to be swept, by [`Znode::due_after`].
-    sweepable: BTreeSet<(i64, StrView)>,
+    sweepable: SharedMap<(i64, StrView), ()>,
     bytes: usize,
 }
 
@@ -129,13 +128,20 @@ impl Znodes {
         self.levels.iter().map(SharedMap::len).sum()
     }
 
-    pub(super) fn ephemerals(&self) -> &BTreeMap<SessionId, BTreeSet<StrView>> {
-        &self.ephemerals
+    /// Iterates over the ephemeral nodes with their owners, from those of this session on.
+    pub(super) fn ephemerals_from(&self, first: SessionId) -> impl Iterator<Item = (SessionId, &str)> {
+        entries_from(&self.ephemerals, Bound::Included(&(first, "".into())))
+            .map(|((owner, path), ())| (*owner, &**path))
+    }
+
+    pub(super) fn ephemeral_count(&self) -> usize {
+        self.ephemerals.len()
     }
 
     /// Returns the nodes that wait to be swept with their times, the earliest first.
     pub(super) fn sweepable(&self) -> impl Iterator<Item = (i64, &str)> {
-        self.sweepable.iter().map(|(due_after, path)| (*due_after, &**path))
+        entries_from::<_, _, (i64, StrView)>(&self.sweepable, Bound::Unbounded)
+            .map(|((due_after, path), ())| (*due_after, &**path))
     }
 
     /// Returns the paths of a node's descendants, relative to it, down to `generations` levels below it.
@@ -171,10 +177,10 @@ impl Znodes {
 
     fn reschedule(&mut self, path: &str, old: Option<i64>, new: Option<i64>) {
         if let Some(old) = old {
-            self.sweepable.remove(&(old, path.into()));
+            self.sweepable.remove_cow(&(old, path.into()));
         }
         if let Some(new) = new {
-            self.sweepable.insert((new, path.into()));
+            self.sweepable.insert_cow((new, path.into()), ());
         }
     }
 
@@ -194,7 +200,7 @@ impl Znodes {
         }
 
         if let Some(session) = node.lifetime.owner() {
-            self.ephemerals.entry(session).or_default().insert(path.clone());
+            self.ephemerals.insert_cow((session, path.clone()), ());
         }
 
         self.reschedule(&path, None, node.due_after());
@@ -219,12 +225,8 @@ impl Znodes {
             self.update(parent, |parent| parent.children -= 1);
         }
 
-        if let Some(session) = node.lifetime.owner()
-            && let Some(owned) = self.ephemerals.get_mut(&session)
-            && owned.remove(path)
-            && owned.is_empty()
-        {
-            self.ephemerals.remove(&session);
+        if let Some(session) = node.lifetime.owner() {
+            self.ephemerals.remove_cow(&(session, path.into()));
         }
 
         Arc::unwrap_or_clone(node)

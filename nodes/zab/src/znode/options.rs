@@ -25,6 +25,8 @@ pub struct ZkOptions {
     pub sweep_interval: Duration,
     /// True if the clients of this server may do everything (`skipACL`).
     pub skips_acl: bool,
+    /// True if clients may log in by the scheme `digest` (`DigestAuthenticationProvider.enabled`).
+    pub allows_digest: bool,
     /// The digest identity of the super user (`DigestAuthenticationProvider.superDigest`).
     pub super_digest: Option<String>,
     /// The users of SASL; `None` if it is not offered.
@@ -43,6 +45,7 @@ impl Default for ZkOptions {
             allows_ttl: true,
             sweep_interval: Duration::from_millis(500),
             skips_acl: false,
+            allows_digest: true,
             super_digest: None,
             sasl_users: None,
         }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use grudge_nodes_core::replica::audit::{Audit, StepOutputs};
 use grudge_nodes_core::replica::encoding::digest;
-use grudge_nodes_core::replica::{Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time, variant_name};
+use grudge_nodes_core::replica::{
+    ClientId, Input, NodeId, Output, PersistentState, Replica, ReplicaEvent, Time, variant_name,
+};
 use grudge_nodes_core::storage::snapshot::{PIECE_BYTES, Snapshots, TransferEffect, TransferMessage, report_if_due};
 use grudge_nodes_core::storage::wal::Recovered;
 use serde::{Deserialize, Serialize};
@@ -88,9 +90,18 @@ pub struct ZkReplica {
     zab: Zab,
     service: ZkService,
     snapshots: Snapshots<ZkState, zab::ZabMessage>,
+    /// What has come for the service while it ends a large session. The broadcast goes on meanwhile.
+    held: VecDeque<Held>,
     /// Empty between steps; kept for their capacity.
     zab_effects: Vec<zab::ZabEffect>,
     service_effects: Vec<ServiceEffect>,
+}
+
+/// An input of the service that waits.
+#[derive(Debug)]
+enum Held {
+    Effect(zab::ZabEffect),
+    Request(ClientId, ZkRequest),
 }
 
 impl ZkReplica {
@@ -143,6 +154,16 @@ impl ZkReplica {
         }
     }
 
+    fn on_request(&mut self, now: Time, client: ClientId, request: ZkRequest, out: &mut Vec<ServiceEffect>) {
+        if self.service.is_ending_session() {
+            return self.held.push_back(Held::Request(client, request));
+        }
+
+        self.prepare_read_only(now);
+        self.service.is_alone = self.zab.configuration().members.0.len() == 1;
+        self.service.request(now, client, request, out);
+    }
+
     /// Routes a message of a peer, and returns what is to be sent or passed to the broadcast.
     fn on_message(&mut self, now: Time, from: NodeId, message: ZkMessage) -> Option<TransferEffect<zab::ZabMessage>> {
         match message {
@@ -177,8 +198,20 @@ impl ZkReplica {
                 queue.extend(further.drain(..));
             }
 
-            match queue.pop_front() {
-                Some(effect) => self.perform_zab_effect(now, effect, &mut from_service, out),
+            // The service must not act in a role that the broadcast has left, so the rest is then done at once.
+            let is_busy = self.service.is_ending_session();
+            if is_busy && matches!(queue.front(), Some(zab::ZabEffect::Status(_) | zab::ZabEffect::Restore { .. })) {
+                self.service.continue_ending(now, &mut from_service);
+                continue;
+            }
+
+            let held = if is_busy { None } else { self.held.pop_front() };
+            match held.or_else(|| queue.pop_front().map(Held::Effect)) {
+                Some(Held::Effect(effect)) if is_busy && is_for_service(&effect) => {
+                    self.held.push_back(Held::Effect(effect))
+                }
+                Some(Held::Effect(effect)) => self.perform_zab_effect(now, effect, &mut from_service, out),
+                Some(Held::Request(client, request)) => self.on_request(now, client, request, &mut from_service),
                 None => break,
             }
         }
@@ -194,6 +227,7 @@ impl ZkReplica {
     fn compact(&mut self, now: Time, from_service: &mut Vec<ServiceEffect>, out: &mut Vec<Output<Self>>) {
         // A new snapshot would make a peer that is catching up begin again.
         if (self.snapshots.may_take(now) || self.zab.leads_all())
+            && !self.service.is_ending_session()
             && let Some(state) = self.service.snapshot()
             && self.zab.log_len() > 0
         {
@@ -260,7 +294,9 @@ impl ZkReplica {
             zab::ZabEffect::Deliver { zxid, payload, replayed } => {
                 out.push(Output::Event(ReplicaEvent::Applied { position: zxid.0, digest: digest(&payload) }));
                 self.service.deliver(now, zxid.0 as i64, &payload, replayed, from_service);
-                out.extend(report_if_due(zxid.0, self.service.state()).map(Output::Event));
+                if !self.service.is_ending_session() {
+                    out.extend(report_if_due(zxid.0, self.service.state()).map(Output::Event));
+                }
             }
 
             zab::ZabEffect::Restore { zxid, .. } => {
@@ -285,6 +321,11 @@ impl ZkReplica {
     }
 }
 
+fn is_for_service(effect: &zab::ZabEffect) -> bool {
+    use zab::ZabEffect::{Confirmed, Deliver, FromFollower, FromLeader};
+    matches!(effect, Deliver { .. } | FromFollower { .. } | FromLeader { .. } | Confirmed { .. })
+}
+
 /// Returns the peer that has delivered most.
 fn foremost<'a>(cluster: &[&'a ZkReplica]) -> Option<&'a Zab> {
     cluster.iter().map(|replica| &replica.zab).max_by_key(|zab| zab.delivered())
@@ -298,6 +339,11 @@ impl Replica for ZkReplica {
     type Reply = ZkReply;
 
     const HAS_CHANGING_MEMBERS: bool = true;
+    const CAN_REJOIN: bool = true;
+
+    fn rejoin(&mut self) {
+        self.zab.rejoin();
+    }
 
     fn check_identity(config: &ZkConfig, records: &[zab::ZabRecord]) -> Result<(), String> {
         zab::check_identity(&config.zab, records)
@@ -343,6 +389,7 @@ impl Replica for ZkReplica {
             zab,
             service: ZkService::new(config, now),
             snapshots,
+            held: VecDeque::new(),
             zab_effects: Vec::new(),
             service_effects: Vec::new(),
         }
@@ -366,11 +413,7 @@ impl Replica for ZkReplica {
                 self.service.tick(now, &mut from_service);
             }
             Input::Message { from, message } => transfer = self.on_message(now, from, message),
-            Input::Request { client, request } => {
-                self.prepare_read_only(now);
-                self.service.is_alone = self.zab.configuration().members.0.len() == 1;
-                self.service.request(now, client, request, &mut from_service);
-            }
+            Input::Request { client, request } => self.on_request(now, client, request, &mut from_service),
             Input::Persisted(n) => self.zab.step(now, zab::ZabInput::Persisted(n), &mut from_zab),
         }
 

@@ -38,6 +38,15 @@ use crate::zab::{self, FollowerLink, Zab};
 
 /// The size of a log that is replaced, however few transactions it has; more if the state is large.
 const LARGE_LOG: usize = 16 << 20;
+/// The most nodes that one step deletes at the end of a session.
+pub(super) const EPHEMERALS_PER_STEP: usize = 2_000;
+
+/// The end of a session that is applied in pieces.
+#[derive(Debug)]
+struct EndingSession {
+    zxid: i64,
+    txn: SessionTxn,
+}
 
 /// An effect for [`ZkReplica`](super::ZkReplica) to perform.
 #[derive(Debug)]
@@ -94,6 +103,7 @@ pub(crate) struct ZkService {
     growth: LogGrowth,
     /// The state in the middle of the last transaction; only with the seeded bug `zab-multi-zxid`.
     half_applied: Option<ZkState>,
+    ending: Option<EndingSession>,
     /// A broken invariant.
     defect: Option<String>,
 }
@@ -130,6 +140,7 @@ impl ZkService {
             until_snapshot,
             growth: LogGrowth::default(),
             half_applied: None,
+            ending: None,
             defect: None,
             config,
         }
@@ -138,6 +149,7 @@ impl ZkService {
     /// Returns the latest time for the next tick.
     pub(crate) fn wake(&self) -> Time {
         match &self.role {
+            _ if self.is_ending_session() => Time::ZERO,
             ServerRole::Looking { .. } => Time::MAX,
             ServerRole::Following => self.report_at,
             ServerRole::Leading(leader) => leader.wake(&self.state).unwrap_or(Time::MAX),
@@ -159,6 +171,10 @@ impl ZkService {
 
     /// Expires sessions and sweeps nodes at the leader, and reports active sessions at a follower.
     pub(crate) fn tick(&mut self, now: Time, out: &mut Vec<ServiceEffect>) {
+        if self.is_ending_session() {
+            return self.continue_ending(now, out);
+        }
+
         let clock = self.clock(now);
         match &mut self.role {
             ServerRole::Looking { .. } => {}
@@ -313,19 +329,49 @@ impl ZkService {
             }
         };
 
+        if txn.write == WriteOp::CloseSession && self.owns_many(txn.session) {
+            self.ending = Some(EndingSession { zxid, txn });
+        } else {
+            self.apply(now, zxid, &txn, replayed, out);
+        }
+    }
+
+    fn owns_many(&self, session: SessionId) -> bool {
+        self.state.tree.ephemerals(session).nth(EPHEMERALS_PER_STEP).is_some()
+    }
+
+    /// Returns true while the end of a session is applied in pieces. Nothing else may reach the service meanwhile.
+    pub(crate) fn is_ending_session(&self) -> bool {
+        self.ending.is_some()
+    }
+
+    /// Deletes the next nodes of the session that is ending.
+    pub(crate) fn continue_ending(&mut self, now: Time, out: &mut Vec<ServiceEffect>) {
+        let Some(EndingSession { zxid, txn }) = self.ending.take() else { return };
+        if !self.owns_many(txn.session) {
+            return self.apply(now, zxid, &txn, false, out);
+        }
+
+        for change in self.state.delete_ephemerals(zxid, txn.session, EPHEMERALS_PER_STEP) {
+            self.fire_watches(&change, out);
+        }
+        self.ending = Some(EndingSession { zxid, txn });
+    }
+
+    fn apply(&mut self, now: Time, zxid: i64, txn: &SessionTxn, replayed: bool, out: &mut Vec<ServiceEffect>) {
         // Two seeded bugs act here: one skips the cleanup of a replayed session, the other keeps half of a multi for
         // the next snapshot.
         let replay_bug = self.config.zab.bugs.contains(&Bug::ZabEphemeralReplay);
         let replay = if replayed && replay_bug { Replay::KeepsEphemerals } else { Replay::Normal };
-        let half_applied = self.is_split_by_snapshot(&txn).then(|| self.state.apply_half_of_multi(zxid, &txn));
-        let applied = self.state.apply(zxid, &txn, replay);
+        let half_applied = self.is_split_by_snapshot(txn).then(|| self.state.apply_half_of_multi(zxid, txn));
+        let applied = self.state.apply(zxid, txn, replay);
         self.half_applied = half_applied.filter(|_| matches!(applied.result, Ok(OpResult::Multi(_))));
 
         // Watch events go out before any reply that shows the change, including the reply to the writer.
         applied.changes.iter().for_each(|change| self.fire_watches(change, out));
 
         self.check_owner(txn.session);
-        self.track(now, &txn);
+        self.track(now, txn);
 
         // Only the incarnation that received the write answers it: tickets start anew after a restart.
         if let Some(RequestOrigin { node, life, ticket }) = txn.origin

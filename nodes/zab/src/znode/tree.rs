@@ -4,7 +4,6 @@
 //! server. A change that fails with an [`ErrorCode`] has no effect. Access control lists are only stored here;
 //! [`admission`](super::admission) enforces them.
 
-use std::collections::BTreeSet;
 use std::mem::replace;
 use std::sync::{Arc, LazyLock};
 
@@ -81,6 +80,11 @@ fn check_version(expected: i32, actual: i32) -> Result<(), ErrorCode> {
 /// an earlier release's snapshot equals one from its log.
 pub(super) fn list_of<'a>(path: &str, node: &'a Znode) -> &'a Arc<[Acl]> {
     if node.aversion == 0 && path == path::CONFIG { &CONFIG_ACL } else { &node.acl }
+}
+
+/// Returns the data of a node. As in ZooKeeper, those of a reserved node are empty, and not null, until they are set.
+pub(super) fn data_of(path: &str, node: &Znode) -> Option<Bytes> {
+    node.data.clone().or_else(|| (node.version == 0 && path::RESERVED.contains(&path)).then(Bytes::new))
 }
 
 /// The fields of a node before a change. They are moved here, so a multi costs the same below a node of any size.
@@ -325,7 +329,7 @@ impl Tree {
     /// Returns a node's data and stat.
     #[must_use]
     pub fn data(&self, path: &str) -> Option<(Option<Bytes>, Stat)> {
-        self.nodes.get(path).map(|node| (node.data.clone(), node.stat()))
+        self.nodes.get(path).map(|node| (data_of(path, node), node.stat()))
     }
 
     /// Returns the sorted names of a node's children, and its stat.
@@ -347,18 +351,19 @@ impl Tree {
 
     /// Returns the paths of a session's ephemeral nodes, sorted.
     pub fn ephemerals(&self, session: SessionId) -> impl Iterator<Item = &str> {
-        self.nodes.ephemerals().get(&session).into_iter().flatten().map(AsRef::as_ref)
+        self.nodes.ephemerals_from(session).map_while(move |(owner, path)| (owner == session).then_some(path))
     }
 
     /// Counts the ephemeral nodes.
     #[must_use]
     pub fn ephemeral_count(&self) -> usize {
-        self.nodes.ephemerals().values().map(BTreeSet::len).sum()
+        self.nodes.ephemeral_count()
     }
 
     /// Returns the sessions that own ephemeral nodes.
     pub fn owners(&self) -> impl Iterator<Item = SessionId> {
-        self.nodes.ephemerals().keys().copied()
+        let first_from = |id| self.nodes.ephemerals_from(SessionId(id)).next().map(|(owner, _)| owner);
+        std::iter::successors(first_from(i64::MIN), move |last| first_from(last.0.checked_add(1)?))
     }
 
     /// Counts the nodes below a node.

@@ -148,8 +148,7 @@ impl ZkState {
             WriteOp::CloseSession => {
                 self.sessions.remove(&txn.session);
                 if replay == Replay::Normal {
-                    changes.extend(self.tree.ephemerals(txn.session).map(|path| self.change(EventKind::Deleted, path)));
-                    self.tree.end_session(zxid, txn.session);
+                    changes = self.delete_ephemerals(zxid, txn.session, usize::MAX);
                 }
                 Ok(OpResult::Done)
             }
@@ -175,6 +174,17 @@ impl ZkState {
             state.apply(zxid, &SessionTxn { write: half, ..txn.clone() }, Replay::Normal);
         }
         state
+    }
+
+    /// Deletes at most so many of the nodes of a session.
+    pub(crate) fn delete_ephemerals(&mut self, zxid: i64, session: SessionId, most: usize) -> Vec<TreeChange> {
+        let paths = self.tree.ephemerals(session).take(most);
+        let changes: Vec<TreeChange> = paths.map(|path| self.change(EventKind::Deleted, path)).collect();
+
+        for change in &changes {
+            self.tree.delete(zxid, &change.path, -1).expect("an ephemeral node is there and has no children");
+        }
+        changes
     }
 
     fn change(&self, kind: EventKind, path: &str) -> TreeChange {

@@ -34,7 +34,7 @@ const GROWING_WORKLOAD: &str = "set";
 const BASIC_WORKLOADS: [&str; 10] =
     ["lease", "watch", "session", "multi", "lock", "log", "list-append", "container", "ttl", "persistent-watch"];
 /// The kinds of faults that a search could use, but does not unless it is told to.
-const NAMED_ONLY: [FaultKind; 3] = [FaultKind::Wipe, FaultKind::File, FaultKind::Member];
+const NAMED_ONLY: [FaultKind; 4] = [FaultKind::Wipe, FaultKind::File, FaultKind::Member, FaultKind::Restore];
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
@@ -197,6 +197,9 @@ impl SearchSpace {
         let supported = system.client_binding().workloads();
         let lacking = system.lacking_extensions(self.request.file.as_deref())?;
 
+        let named = self.request.faults.iter().flat_map(|set| set.choices_of(self.backend, &base.system));
+        let named: Vec<Fault> = named.map(|selector| selector.example()).collect();
+
         let mut broken = Vec::new();
         let mut unfit = Vec::new();
         let mut undeclared = Vec::new();
@@ -211,6 +214,7 @@ impl SearchSpace {
             match is_promised {
                 _ if lacking.contains(&info.name) => undeclared.push(spec.workload),
                 false => broken.push(spec.workload),
+                true if named.iter().any(|fault| fault.disturbs(info.name, self.backend)) => unfit.push(spec.workload),
                 true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
                 true => self.workloads.push(spec.workload),
             }
@@ -274,6 +278,7 @@ impl SearchSpace {
             (FaultKind::Downgrade, system.downgrade.is_some()),
             // A program may not survive it, but a state machine that can change its members must.
             (FaultKind::Member, system.membership.is_some() && !self.abilities().runs_programs),
+            (FaultKind::Restore, system.backup.is_some() && !self.abilities().runs_programs),
         ];
         let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
         let all = FaultSet::All.choices_of(self.backend, &self.request.base.system).into_iter();

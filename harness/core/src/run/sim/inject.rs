@@ -187,6 +187,10 @@ impl SimInjector {
         let (hit, exact) = fault.choose_targets(&view, others, &mut self.rng)?;
         let receipt = self.receipt(fault.kind().about().simulated.unwrap_or_default(), &hit);
 
+        if fault.kind() == FaultKind::Restore {
+            self.world.restore()?;
+        }
+
         self.last_id += 1;
         if fault.kind() == FaultKind::Member {
             self.replacement = Some(self.plan_replacement(hit.nodes()[0])?);

@@ -301,8 +301,9 @@ const ALL: [(&str, &[&str]); 2] = [
 fn overlapping(seed: u64) -> Vec<Step> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
 
-    // A change of members ends when the others have decided it, and not after its time.
-    let kinds = FaultKind::all(BackendKind::Simulation).filter(|kind| *kind != FaultKind::Member);
+    // A change of members ends when the others have decided it, and not after its time. A restore overlaps nothing.
+    let kinds =
+        FaultKind::all(BackendKind::Simulation).filter(|kind| ![FaultKind::Member, FaultKind::Restore].contains(kind));
     let menu: Vec<FaultSelector> = kinds.map(FaultSelector::Any).collect();
     let drawn =
         FaultGenerator::new(seed, &menu, Some(ReplicaKind::Raft), LeaderDiscovery::Known).take(rng.random_range(2..=3));

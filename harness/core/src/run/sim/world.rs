@@ -13,6 +13,8 @@ use grudge_workloads::operation::Invocation;
 
 use crate::run::runner::core::Completion;
 
+pub(super) const NO_BACKUPS: &str = "this system has no backups";
+
 /// Nodes and their clients in virtual time. Nodes and links are given by the indices of [`World::names`].
 ///
 /// Time passes only in [`World::run_until`]. The same calls in the same order must always have the same results.
@@ -68,6 +70,14 @@ pub(super) trait World: Send {
     /// Returns the means to change the members, if the system has any.
     fn membership(&mut self) -> Option<&mut dyn Membership> {
         None
+    }
+
+    /// Ends all nodes, and replaces their data by a backup that has all acknowledged writes.
+    ///
+    /// # Errors
+    /// The reason for which there is no such backup now; nothing was done.
+    fn restore(&mut self) -> Result<(), &'static str> {
+        Err(NO_BACKUPS)
     }
 
     /// Draws all later random choices from another seed.

@@ -16,7 +16,7 @@ use crate::fault::definition::{Definition, Harm, Injection, Site};
 use crate::fault::recovery::{Recovery, accepting_in_time};
 use crate::fault::targets::{Resolved, Selector};
 use crate::fault::{ActionResult, Evidence, FaultError, Receipt, Targets};
-use crate::system::{NodeCall, System, SystemAction};
+use crate::system::{FILL_ACTION, NodeCall, System, SystemAction};
 
 /// An action is performed on these nodes, and undone at the end if it can be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +81,9 @@ impl Definition for ActionFault {
         let known: Vec<&str> = system.actions.keys().map(String::as_str).collect();
         match known.as_slice() {
             [] => Err("its file declares no `[actions.NAME]`".to_owned()),
+            [FILL_ACTION] if self.name.is_empty() => Err(format!(
+                "its file declares no `[actions.NAME]` but one that has to be named: `action:{FILL_ACTION}`"
+            )),
             _ if self.name.is_empty() || known.contains(&self.name.as_str()) => Ok(()),
             _ => Err(format!("it has no action `{}`; its actions are {}", self.name, known.join(", "))),
         }

@@ -18,6 +18,7 @@ pub(super) mod preempt;
 pub(super) mod release;
 pub(super) mod reset;
 pub(super) mod restart;
+pub(super) mod restore;
 pub(super) mod stall;
 pub(super) mod stop;
 pub(super) mod thread;

@@ -164,7 +164,10 @@ impl Palette<'_> {
 
 /// Returns true for the kinds of faults that an operator performs on purpose, and that only some systems declare.
 fn is_procedure(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::Action | FaultKind::Upgrade | FaultKind::Downgrade | FaultKind::Member)
+    matches!(
+        kind,
+        FaultKind::Action | FaultKind::Upgrade | FaultKind::Downgrade | FaultKind::Member | FaultKind::Restore
+    )
 }
 
 /// Returns true for the kinds of faults of which the patterns are made.

@@ -11,16 +11,19 @@ use super::StopReason;
 use super::disk::WriteQueue;
 use super::halt::FailpointFile;
 use super::handle::{ClientInbox, ClientMessage, FromClient};
+use super::identity::IdentityFile;
 use super::peers::PeerQueues;
 use crate::replica::failpoint::Failpoint;
 use crate::replica::{ClientId, Input, NodeId, Output, Replica, ReplicaEvent};
-use crate::runtime::events;
 use crate::runtime::limits::{MESSAGES_IN_A_ROW, TURN, WAITING_OUTPUTS};
 use crate::runtime::outbox::{MAX_OUTPUTS, Outbox, PushResult, ReadyOutput};
+use crate::runtime::{events, tasks};
 use crate::storage::wal::{LogWrite, Recovered, WalError};
 
 /// The time for which a replica that stops waits for its disk.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A longer step is logged.
+const LONG_STEP: Duration = Duration::from_millis(20);
 /// Minimum time between two ticks.
 const MIN_TICK_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -173,6 +176,10 @@ impl<R: Replica> ReplicaTask<R> {
         inbox: &mut Inbox<R>,
     ) -> Result<std::convert::Infallible, StopReason> {
         let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored))?;
+        if self.peers.rejoining_identity().is_some_and(IdentityFile::has_joined) {
+            replica.rejoin();
+        }
+
         self.learn_addresses(&mut replica);
         self.started = Instant::now();
         let mut last_tick = self.started;
@@ -255,6 +262,11 @@ impl<R: Replica> ReplicaTask<R> {
                 WakeReason::Synced(Err(error)) => return Err(StopReason::Disk(error)),
                 WakeReason::Asked => return Err(StopReason::Asked),
 
+                WakeReason::Refused(_) if R::CAN_REJOIN => {
+                    replica.rejoin();
+                    self.peers.rejoining_identity().into_iter().for_each(IdentityFile::note_rejoining);
+                }
+
                 // A majority has accepted this node, so those that refuse it are the odd ones.
                 WakeReason::Refused(_) if self.has_had_leader => {}
                 WakeReason::Refused(reason) => return Err(StopReason::Excluded(reason)),
@@ -274,6 +286,15 @@ impl<R: Replica> ReplicaTask<R> {
             replica.check()
         })?
         .map_err(StopReason::Broken)?;
+
+        if tracing::enabled!(tracing::Level::DEBUG) && self.started.elapsed() - now > LONG_STEP {
+            tracing::debug!(took = ?(self.started.elapsed() - now), "a step was long");
+        }
+
+        let garbage = replica.take_garbage();
+        if !garbage.is_empty() {
+            tasks::discard(Box::new(garbage));
+        }
 
         self.learn_addresses(replica);
         self.push(outputs.drain(..));
@@ -355,8 +376,13 @@ impl<R: Replica> ReplicaTask<R> {
         if let Some(asker) = self.askers.remove(&client) {
             // It may have left just now.
             let _ = asker.send(reply);
-        } else if self.clients.get(&client).is_some_and(|replies| replies.try_send(reply).is_err()) {
-            self.clients.remove(&client);
+        } else if let Some(replies) = self.clients.get(&client) {
+            if replies.try_send(reply).is_err() {
+                self.clients.remove(&client);
+            }
+        } else {
+            // The replies for which clients give up waiting are often the large ones.
+            tasks::discard(Box::new(reply));
         }
     }
 }

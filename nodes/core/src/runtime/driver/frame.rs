@@ -14,6 +14,7 @@ const MAX_FRAME_BYTES: usize = 64 << 20;
 /// Maximum length of the first frame, whose sender is not known yet.
 const MAX_HANDSHAKE_BYTES: usize = 4 << 10;
 const MAGIC: [u8; 8] = *b"grudge/5";
+const FAMILY: &[u8] = b"grudge/";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,9 +38,13 @@ impl Handshake {
 
     /// Reads the first frame; `None` at the end of the stream.
     pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Self>> {
-        // The rest of the frame differs between versions.
+        // All versions begin with the magic, the cluster and the sender. The rest differs.
         let Some(body) = get_at_most(stream, MAX_HANDSHAKE_BYTES, || {}).await? else { return Ok(None) };
-        check_version(body.get(..MAGIC.len()).unwrap_or_default()).map_err(bad)?;
+        let named = |problem| match decode::<([u8; 8], String, NodeId)>(&body) {
+            Ok((magic, _, from)) if magic.starts_with(FAMILY) => bad(format!("node {from} is refused: {problem}")),
+            _ => bad(problem),
+        };
+        check_version(body.get(..MAGIC.len()).unwrap_or_default()).map_err(named)?;
         decode(&body).map(Some)
     }
 
@@ -68,10 +73,12 @@ impl Handshake {
 fn check_version(magic: &[u8]) -> Result<(), String> {
     match magic {
         _ if magic == MAGIC => Ok(()),
-        _ if magic.starts_with(b"grudge/") => Err(format!(
-            "its protocol version is {}, and that of this node {}: stop all members, and start them with the newer release",
+        _ if magic.starts_with(FAMILY) => Err(format!(
+            "its protocol version is {}, and that of this node {} (release {}): stop all members, and start them with \
+             the newer release",
             magic.escape_ascii(),
-            MAGIC.escape_ascii()
+            MAGIC.escape_ascii(),
+            env!("CARGO_PKG_VERSION")
         )),
         _ => Err("it is no node of Grudge: does a client use the address for peers?".to_owned()),
     }
@@ -157,9 +164,12 @@ mod tests {
     #[tokio::test]
     async fn the_handshake_of_an_earlier_release_is_refused_with_both_versions() {
         let mut frame = Vec::new();
-        put(&mut frame, &(*b"grudge/3", "grudge")).expect("it is short");
+        put(&mut frame, &(*b"grudge/3", "grudge", NodeId(2))).expect("it is short");
 
         let error = Handshake::read(&mut &frame[..]).await.expect_err("it is refused").to_string();
-        assert!(error.contains("grudge/3, and that of this node grudge/5"), "{error}");
+        assert!(
+            error.contains("n2 is refused: its protocol version is grudge/3, and that of this node grudge/5"),
+            "{error}"
+        );
     }
 }

@@ -77,9 +77,7 @@ impl Credentials {
         if self.origin.zip(shown.origin).is_some_and(|(own, other)| own != other) {
             return Err(Refusal::OtherOrigin);
         }
-        if !shown.has_joined && self.marks.get(&peer).is_some_and(|mark| *mark != shown.directory) {
-            return Err(Refusal::OtherDirectory);
-        }
+        self.check_directory(peer, shown)?;
 
         // Two members may disagree about a third, which has lost its disk. Strangers agree about no founder.
         let common = shown.marks.iter().filter_map(|(node, mark)| Some(self.marks.get(node)? == mark));
@@ -87,6 +85,11 @@ impl Credentials {
             Some(false) => Err(Refusal::OtherOrigin),
             Some(true) | None => Ok(()),
         }
+    }
+
+    fn check_directory(&self, peer: NodeId, shown: &Credentials) -> Result<(), Refusal> {
+        let is_other = self.marks.get(&peer).is_some_and(|mark| *mark != shown.directory);
+        if is_other && !shown.has_joined { Err(Refusal::OtherDirectory) } else { Ok(()) }
     }
 
     fn learn_from(&mut self, shown: Credentials) {
@@ -131,6 +134,8 @@ impl From<io::Error> for IdentityError {
 pub(super) struct IdentityFile {
     data: PathBuf,
     checks_peers: bool,
+    /// Set if the replica [can rejoin](crate::replica::Replica::CAN_REJOIN). Its log then has the rest of its identity.
+    pub(super) can_rejoin: bool,
     /// Set if the node has started on an empty log.
     is_new: bool,
     identity: Mutex<Identity>,
@@ -148,22 +153,33 @@ pub fn exists(data: &Path) -> bool {
 
 impl IdentityFile {
     /// Checks the identity of a directory, or gives it one.
-    pub(super) fn open(data: &Path, charter: &Charter, log: LogState) -> Result<IdentityFile, IdentityError> {
+    pub(super) fn open(
+        data: &Path,
+        charter: &Charter,
+        log: LogState,
+        can_rejoin: bool,
+    ) -> Result<IdentityFile, IdentityError> {
         let identity = match fs::read_to_string(data.join(FILE)) {
             Ok(text) => Identity::parse(&text).ok_or_else(damaged)?,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(damaged()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let identity = Identity::new(charter, log)?;
+                let mut identity = Identity::new(charter, log)?;
+                if can_rejoin {
+                    identity.credentials.marks.insert(charter.node, identity.credentials.directory);
+                }
                 identity.write(data)?;
                 identity
             }
             Err(error) => return Err(error.into()),
         };
-        identity.check(charter, log).map_err(IdentityError::Differs)?;
+        if !can_rejoin || identity.protocol != charter.protocol {
+            identity.check(charter, log).map_err(IdentityError::Differs)?;
+        }
 
         Ok(IdentityFile {
             data: data.to_owned(),
             checks_peers: charter.checks_peers,
+            can_rejoin,
             is_new: log == LogState::Empty,
             identity: Mutex::new(identity),
             writing: Mutex::default(),
@@ -185,7 +201,8 @@ impl IdentityFile {
         // The identity itself is not locked during the write, since the network's thread reads it.
         let _writing = lock(&self.writing);
         let mut identity = lock(&self.identity).clone();
-        identity.credentials.check(peer, &shown)?;
+        let check = if self.can_rejoin { Credentials::check_directory } else { Credentials::check };
+        check(&identity.credentials, peer, &shown)?;
 
         let before = identity.credentials.clone();
         identity.credentials.learn_from(shown);
@@ -200,10 +217,38 @@ impl IdentityFile {
         Ok(())
     }
 
-    /// Notes that a peer has refused this node. Returns a sentence if the node has to stop, unless it has found
-    /// a leader.
+    /// Returns true unless this is the first directory of a founder.
+    pub(super) fn has_joined(&self) -> bool {
+        lock(&self.identity).credentials.has_joined
+    }
+
+    /// Records that the replica rejoins, so that its peers accept it.
+    pub(super) fn note_rejoining(&self) {
+        let _writing = lock(&self.writing);
+        let mut identity = lock(&self.identity);
+        if std::mem::replace(&mut identity.credentials.has_joined, true) {
+            return;
+        }
+
+        tracing::warn!(
+            "this member has run with another data directory, so it does not vote until it has the data of a leader. If \
+             the others are no majority, and you accept the loss of writes, stop all and delete their files `{FILE}`"
+        );
+
+        // Without the file, the peers tell it again after a restart.
+        if let Err(error) = identity.write(&self.data) {
+            tracing::warn!(%error, "cannot record that this member rejoins");
+        }
+    }
+
+    /// Notes that a peer has refused this node. Returns a sentence if the node has to rejoin, or to stop
+    /// unless it has found a leader.
     pub(super) fn refused(&self, peer: NodeId, refusal: Refusal) -> Option<String> {
         let sentence = format!("{peer} refuses this node, since it {refusal}");
+        if self.can_rejoin {
+            return Some(sentence);
+        }
+
         let mut refusers = lock(&self.refusers);
         if refusers.insert(peer) {
             tracing::warn!("{sentence}");

@@ -115,6 +115,13 @@ impl<M: DeserializeOwned + Send + 'static> PeerListener<M> {
         }
 
         let Some(identity) = self.local.identity.clone() else { return Ok(()) };
+
+        // Peers of 545e83f show no credentials if their replica is one that can rejoin.
+        if identity.can_rejoin && hello.credentials.is_none() {
+            return Ok(());
+        }
+
+        let can_rejoin = identity.can_rejoin;
         let shown = hello.credentials.clone().ok_or_else(|| bad(format!("node {peer} runs another protocol")))?;
         let Err(refusal) = spawn_blocking(move || identity.meet(peer, shown)).await? else { return Ok(()) };
 
@@ -124,7 +131,11 @@ impl<M: DeserializeOwned + Send + 'static> PeerListener<M> {
 
         // To close with unread bytes would reset the connection, and the answer could be lost.
         let _ = timeout(HANDSHAKE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
-        Err(bad(format!("node {peer} {refusal}")))
+        Err(bad(if can_rejoin {
+            format!("node {peer} has lost its data directory, and has to rejoin")
+        } else {
+            format!("node {peer} {refusal}")
+        }))
     }
 
     fn register(&self, hello: &Handshake, task: AbortHandle) {

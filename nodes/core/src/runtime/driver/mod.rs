@@ -200,7 +200,7 @@ pub fn start_process<R: Replica>(
         records if R::has_changed_members(records) => LogState::Reconfigured,
         _ => LogState::Written,
     };
-    let identity = process.charter.map(|charter| IdentityFile::open(data, &charter, log)).transpose();
+    let identity = process.charter.map(|charter| IdentityFile::open(data, &charter, log, R::CAN_REJOIN)).transpose();
     let identity = identity.map_err(|error| match error {
         IdentityError::Differs(difference) => differs(difference),
         IdentityError::Io(source) => StartError::IdentityFile { data: data.clone(), source },

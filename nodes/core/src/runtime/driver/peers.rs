@@ -146,6 +146,11 @@ impl<M: Serialize + Send + 'static> PeerQueues<M> {
         }
     }
 
+    /// Returns the identity of a replica that can rejoin.
+    pub(super) fn rejoining_identity(&self) -> Option<&IdentityFile> {
+        self.local.identity.as_deref().filter(|identity| identity.can_rejoin)
+    }
+
     /// Returns true if all queues are empty.
     pub(super) fn is_drained(&self) -> bool {
         self.queues.values().all(|queue| queue.sender.capacity() == queue.sender.max_capacity())
@@ -230,7 +235,8 @@ async fn send_to_peer<M: Serialize>(
         match ended {
             Ok(refusal) => {
                 local.on_refusal(to, refusal);
-                sleep(REFUSAL_PAUSE).await;
+                let rejoins = local.identity.as_ref().is_some_and(|identity| identity.can_rejoin);
+                sleep(if rejoins { RETRY_INTERVAL } else { REFUSAL_PAUSE }).await;
             }
             Err(error) => {
                 tracing::debug!(peer = %to, ?address, %error, "connection lost");

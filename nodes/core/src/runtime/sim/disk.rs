@@ -92,7 +92,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
         Ok(recovered)
     }
 
-    fn open_log(&self) -> Result<(Wal<T>, Recovered<T>), WalError> {
+    pub(super) fn open_log(&self) -> Result<(Wal<T>, Recovered<T>), WalError> {
         Wal::open_in(Arc::new(self.files.clone()), Path::new(""))
     }
 

@@ -26,6 +26,10 @@ fn time(key: EventKey) -> Time {
     Time::from_nanos((key >> 64) as u64)
 }
 
+fn slot(key: EventKey) -> u32 {
+    key as u32 & ((1 << SLOT_BITS) - 1)
+}
+
 impl<T> EventQueue<T> {
     pub(super) fn new() -> Self {
         EventQueue { heap: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), order: 0 }
@@ -52,6 +56,15 @@ impl<T> EventQueue<T> {
         self.heap.push(Reverse(u128::from(at) << 64 | u128::from(order_and_slot)));
     }
 
+    /// Drops the events that are not wanted.
+    pub(super) fn retain(&mut self, is_wanted: impl Fn(&T) -> bool) {
+        self.heap.retain(|Reverse(key)| {
+            let is_kept = self.slots[slot(*key) as usize].take_if(|what| !is_wanted(what)).is_none();
+            self.free.extend((!is_kept).then_some(slot(*key)));
+            is_kept
+        });
+    }
+
     /// Returns the time of the next event.
     pub(super) fn next(&self) -> Option<Time> {
         self.heap.peek().map(|Reverse(key)| time(*key))
@@ -60,7 +73,7 @@ impl<T> EventQueue<T> {
     /// Takes the next event, with its time.
     pub(super) fn pop(&mut self) -> Option<(Time, T)> {
         let Reverse(key) = self.heap.pop()?;
-        let slot = key as u32 & ((1 << SLOT_BITS) - 1);
+        let slot = slot(key);
         self.free.push(slot);
         let what = self.slots[slot as usize].take().expect("an entry of the heap has its slot");
         Some((time(key), what))

@@ -9,7 +9,10 @@ use serde::de::DeserializeOwned;
 use super::error::{WalError, corrupt};
 
 const MAGIC: [u8; 9] = *b"grudgewal";
-const VERSION: [u8; 3] = [0, 0, 2];
+/// It has to change with every new kind of record, or an earlier release takes that record for damage.
+const VERSION: [u8; 3] = [0, 0, 3];
+/// The same layout. Only some of the releases that read it know the records of identities and members.
+const VERSION_2: [u8; 3] = [0, 0, 2];
 /// A log in one file, which is read as the first segment. Its header has its initial length in place of a position.
 const VERSION_1: [u8; 3] = [0, 0, 1];
 /// Length in bytes of the magic and the version together.
@@ -100,7 +103,7 @@ pub(super) fn file_header(start: u64) -> Vec<u8> {
     header
 }
 
-/// Decodes the header of a file of either format version.
+/// Decodes the header of a file of any known format version.
 pub(super) fn parse_file_header(path: &Path, file: &[u8]) -> Result<FileHeader, WalError> {
     let foreign = |what: &str| Err(WalError::Foreign { path: path.to_owned(), what: what.to_owned() });
     let Some(header) = file.get(..FILE_HEADER) else { return foreign(&format!("it has only {} bytes", file.len())) };
@@ -111,11 +114,19 @@ pub(super) fn parse_file_header(path: &Path, file: &[u8]) -> Result<FileHeader, 
     // The checksum counts only for known versions, since a later one may have another layout.
     match field(header, MAGIC.len()) {
         _ if !header.starts_with(&MAGIC) => foreign("it does not begin with a log's signature"),
-        VERSION | VERSION_1 if !is_intact => foreign("its header has a wrong checksum"),
-        VERSION => Ok(FileHeader { start: number, initial_length: FILE_HEADER as u64 }),
+        VERSION | VERSION_2 | VERSION_1 if !is_intact => foreign("its header has a wrong checksum"),
+        VERSION | VERSION_2 => Ok(FileHeader { start: number, initial_length: FILE_HEADER as u64 }),
         VERSION_1 => Ok(FileHeader { start: 0, initial_length: number }),
+        newer if newer > VERSION => foreign(&format!(
+            "version {newer:?}, this program writes {VERSION:?}: a newer release has written it, and has to run it"
+        )),
         other => foreign(&format!("version {other:?}, this program writes {VERSION:?}")),
     }
+}
+
+/// Returns true if a file has the format version that this program writes.
+pub(super) fn is_current(file: &[u8]) -> bool {
+    file.get(MAGIC.len()..SIGNATURE) == Some(&VERSION)
 }
 
 fn field<const N: usize>(header: &[u8], at: usize) -> [u8; N] {

@@ -153,7 +153,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     /// See [`WalError`]. After [`WalError::Full`] the next write must be the same one.
     pub fn append(&mut self, records: &[T]) -> Result<(), WalError> {
         self.write(|wal| {
-            if wal.active.end >= SEGMENT_BYTES {
+            if wal.active.end >= SEGMENT_BYTES || wal.active.is_outdated {
                 wal.begin_segment()?;
             }
             wal.active.append(records)
@@ -259,6 +259,11 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     /// Seals the active segment, unless it is empty. After a crash between the renames, `open` does the second.
     pub(crate) fn begin_segment(&mut self) -> Result<(), WalError> {
         if self.active.is_empty() {
+            if self.active.is_outdated {
+                let current = ActiveSegment::create(&self.dir, self.active.start)?;
+                self.dir.rename(NEW_LOG, &current.path)?;
+                self.active = current;
+            }
             return Ok(());
         }
 

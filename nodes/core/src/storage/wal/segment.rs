@@ -32,6 +32,8 @@ pub(super) struct ActiveSegment {
     pub end: u64,
     /// The offset up to which zeros were written ahead.
     zeroed: u64,
+    /// Set if it has an earlier format version, and so must take no records.
+    pub is_outdated: bool,
 }
 
 impl ActiveSegment {
@@ -43,7 +45,7 @@ impl ActiveSegment {
         file.sync().map_err(write_error(&new))?;
 
         let end = FILE_HEADER as u64;
-        Ok(ActiveSegment { path: dir.file(LOG), file, start, durable: end, end, zeroed: end })
+        Ok(ActiveSegment { path: dir.file(LOG), file, start, durable: end, end, zeroed: end, is_outdated: false })
     }
 
     /// Opens the file, and cuts off a torn tail. Also returns its records and the length of that tail.
@@ -62,7 +64,19 @@ impl ActiveSegment {
         // Zeros that were written ahead are no sign of a crash.
         let tail = &bytes[end as usize..];
         let torn = if tail.iter().all(|byte| *byte == 0) { 0 } else { tail.len() as u64 };
-        Ok((ActiveSegment { path, file, start, durable: end, end, zeroed: end }, records, torn))
+        Ok((
+            ActiveSegment {
+                path,
+                file,
+                start,
+                durable: end,
+                end,
+                zeroed: end,
+                is_outdated: !frame::is_current(&bytes),
+            },
+            records,
+            torn,
+        ))
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
+use grudge_nodes_core::replica::replicated_log::{ReplicatedLog, mix};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::replica::roster::{ChangeRefusal, MemberChange, MemberId, Roster};
 use grudge_nodes_core::replica::{ClientId, NodeId, Time};
@@ -14,6 +14,7 @@ use crate::kv::api::{
 };
 use crate::kv::command::Operation;
 use crate::kv::pending::{ReadRequest, Requester};
+use crate::kv::state::Query;
 
 /// The time after which a replica publishes its profile again, if the state still lacks it.
 const PUBLISH_INTERVAL: Time = Time::from_secs(1);
@@ -32,7 +33,7 @@ pub(super) struct Administration {
     addresses: BTreeMap<NodeId, Vec<String>>,
     /// Set once the driver has the given addresses.
     has_told_given: bool,
-    next_publication: Time,
+    pub(super) next_publication: Time,
     pub(super) leaders_seen: u64,
     /// The time at which the process ends, once its member has been removed.
     retires_at: Option<Time>,
@@ -114,7 +115,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
     ) -> Result<(), Error> {
         let response = match request {
             AdminRequest::Members(Consistency::Serializable) => self.member_list(self.roster()),
-            AdminRequest::State => KvResponse::Admin(AdminResponse::State(Box::new(self.state.clone()))),
+            AdminRequest::State => {
+                self.query(now, client, Query::Copy, out);
+                return Ok(());
+            }
 
             AdminRequest::Members(Consistency::Linearizable) => {
                 return self.start_read(now, Requester::Client(client), ReadRequest::Members);
@@ -189,13 +193,14 @@ impl<L: ReplicatedLog> KvReplica<L> {
             let is_reached = match waiting.until {
                 Goal::Answer => false,
                 Goal::Leader(node) => self.log.leader() == Some(node),
-                Goal::Purged { .. } => !self.state.store().is_purging(),
+                Goal::Purged { .. } => !self.state.store().is_purging() && !self.state.store().is_deleting(),
             };
 
             if is_reached {
                 wants_snapshot |= waiting.until == Goal::Purged { takes_snapshot: true };
                 self.reply(waiting.client, Ok(KvResponse::Admin(AdminResponse::Done)), out);
-            } else if waiting.deadline <= now {
+            } else if waiting.deadline <= now && !matches!(waiting.until, Goal::Purged { .. }) {
+                // A purge depends on no peer, and takes as long as the store is large. Only other goals time out.
                 self.reply(waiting.client, Err(Error::Timeout), out);
             } else {
                 self.admin.waiting.insert(seq, waiting);
@@ -209,6 +214,15 @@ impl<L: ReplicatedLog> KvReplica<L> {
         // Before an entry of the present term is applied, the state may only be behind.
         if now < self.admin.next_publication || self.log.leader().is_none() || self.applied.term != self.log.term() {
             return;
+        }
+
+        // Only a leader that has applied all earlier terms proposes the id, so no two different ones are committed.
+        if self.is_leader()
+            && self.config.entropy != 0
+            && self.config.profile.is_some()
+            && let Some(founding) = self.state.founding(mix(0, self.config.entropy))
+        {
+            self.propose_own(founding);
         }
 
         self.admin.next_publication = now + PUBLISH_INTERVAL;

@@ -33,7 +33,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         let Some(countdown) = self.countdown.as_ref().filter(|_| !has_planted_bug) else { return Ok(()) };
 
         rule(self.is_leader(), "only a leader counts down the time of leases")?;
-        rule(countdown.ids().all(|id| self.state.leases().get(id).is_some()), "only leases that exist can expire")
+        rule(countdown.ids().all(|id| self.state.leases().ttl(id).is_some()), "only leases that exist can expire")
     }
 
     pub(super) fn audit_outputs(&self, outputs: &[KvOutput<L>]) -> Audit {
@@ -57,6 +57,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         rule(self.waiting_calls() == 0, "each request is answered")?;
         rule(self.snapshots.wake().is_none(), "the download of a snapshot succeeds or is given up")?;
         rule(!self.state.store().is_purging(), "compacted revisions are freed")?;
+        rule(!self.has_work(), "work that is done in pieces comes to an end")?;
 
         let counted = self.countdown.iter().flat_map(|countdown| countdown.ids());
         rule(
@@ -67,6 +68,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
     }
 
     fn waiting_calls(&self) -> usize {
-        self.proposals.len() + self.reads.of_clients() + self.forwarded.len() + self.admin.waiting_calls()
+        self.proposals.len()
+            + self.reads.of_clients()
+            + self.forwarded.len()
+            + self.large_queries.len()
+            + self.admin.waiting_calls()
     }
 }

@@ -13,7 +13,20 @@ use crate::kv::{CompactionTrigger, KvMessage, KvState};
 impl<L: ReplicatedLog> KvReplica<L> {
     /// Returns the log of a member whose cluster begins with this state; none if its protocol has no such beginning.
     pub fn first_checkpoint(state: KvState, piece_bytes: usize) -> Option<Checkpoint<L::Record>> {
-        let last = Position { index: 1, term: 1 };
+        Self::checkpoint_after(Position::default(), state, piece_bytes)
+    }
+
+    /// Returns the log of a member that is restored from a backup of this replica; none unless it is an established leader.
+    pub fn restored_log(&self) -> Option<Checkpoint<L::Record>> {
+        if !self.is_leader() || self.applied.term != self.log.term() {
+            return None;
+        }
+        Self::checkpoint_after(self.applied, self.state.as_backup(), self.config.piece_bytes)
+    }
+
+    /// Does what [`KvReplica::first_checkpoint`] does for a cluster whose indexes and terms go on after those of another.
+    pub fn checkpoint_after(old: Position, state: KvState, piece_bytes: usize) -> Option<Checkpoint<L::Record>> {
+        let last = Position { index: old.index + 1, term: old.term.max(1) };
         let mut snapshots = Snapshots::<KvState, ()>::recover(piece_bytes, None, Vec::new());
         let data = snapshots.take(last.index, state);
 
@@ -23,18 +36,21 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
     /// Replaces the log by a snapshot of the state if the log is large enough. Returns true if it did.
     pub(super) fn compact(&mut self, now: Time) -> bool {
-        let snapshot_index = self.log.snapshot().map_or(0, |snapshot| snapshot.last.index);
-        let due = match self.config.compaction.trigger {
-            CompactionTrigger::Bytes(bytes) => self.growth.exceeds(bytes),
-            CompactionTrigger::Entries(max_entries) => self.applied.index >= snapshot_index.saturating_add(max_entries),
-        };
-
-        due && self.take_snapshot(now)
+        self.is_snapshot_due() && self.take_snapshot(now)
     }
 
-    /// Replaces the log by a snapshot of the state, unless a peer needs the last one. Returns true if it did.
+    pub(super) fn is_snapshot_due(&self) -> bool {
+        let snapshot_index = self.log.snapshot().map_or(0, |snapshot| snapshot.last.index);
+        match self.config.compaction.trigger {
+            CompactionTrigger::Bytes(bytes) => self.growth.exceeds(bytes),
+            CompactionTrigger::Entries(max_entries) => self.applied.index >= snapshot_index.saturating_add(max_entries),
+        }
+    }
+
+    /// Replaces the log by a snapshot of the state, unless a peer needs the last one or the state lacks
+    /// tombstones. Returns true if it did.
     pub(super) fn take_snapshot(&mut self, now: Time) -> bool {
-        if !self.snapshots.may_take(now) {
+        if !self.snapshots.may_take(now) || self.state.store().is_deleting() {
             return false;
         }
 
@@ -45,10 +61,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
         })
     }
 
-    /// Frees compacted revisions, and at the leader proposes to compact those beyond the limit.
+    /// At the leader, proposes to compact the revisions beyond the limit.
     pub(super) fn compact_history(&mut self, now: Time) {
-        self.state.purge();
-
         // The compaction goes through the log, so that all replicas refuse the same revisions.
         if let Some(limit) = self.config.history.filter(|_| self.is_leader())
             && let Some(revision) = self.auto_compaction.due(limit, now, self.state.revision())
@@ -89,7 +103,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
     /// Replaces the state by that of the log's snapshot, which ends at `applied`.
     pub(super) fn load_snapshot(&mut self) {
         let state = self.snapshots.state_at(self.applied.index).expect("the log sees only complete snapshots");
-        self.state = state.clone().with_batches(self.config.batches());
+        let replaced = std::mem::replace(&mut self.state, state.clone().with_batches(self.config.batches()));
+        self.garbage.push(Box::new(replaced));
         self.growth = LogGrowth::after(self.state.size());
     }
 
@@ -97,6 +112,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
     pub(super) fn restore(&mut self, last: Position, out: &mut Vec<KvOutput<L>>) {
         self.applied = last;
         self.countdown = None;
+        self.garbage.push(Box::new(std::mem::take(&mut self.backlog)));
+        self.backlog.renew_allowance(self.config.batches());
         self.load_snapshot();
 
         // The snapshot does not show whether it contains these proposals.

@@ -12,6 +12,10 @@ use crate::kv::command::Operation;
 use crate::kv::lease::Countdown;
 use crate::kv::message::{KvMessage, LeaseRequest, LeaseResponse};
 use crate::kv::pending::{ForwardedRequest, ReadRequest, Requester};
+use crate::kv::state::Query;
+
+/// The most leases whose revocation one step proposes, so that heartbeats do not wait behind a flood of entries.
+const MAX_REVOCATIONS: usize = 100;
 
 impl<L: ReplicatedLog> KvReplica<L> {
     /// Builds the command that grants a lease. It contains the chosen number and time to live, so that all replicas use
@@ -35,7 +39,8 @@ impl<L: ReplicatedLog> KvReplica<L> {
         let incarnation = life.wrapping_add(if life > 0xffff { mix(0, life >> 16) } else { 0 }) & 0xffff;
 
         // A restored or new cluster counts its lives anew, while clients may still renew the leases of the old one.
-        let serial = (incarnation << 40 | (self.requests + 1)).wrapping_add(self.config.entropy);
+        let entropy = if self.has_bug(Bug::LeaseIdReuse) { 0 } else { self.config.entropy };
+        let serial = (incarnation << 40 | (self.requests + 1)).wrapping_add(entropy);
         let id = node << 56 | serial & (u64::MAX >> 8);
         i64::try_from(id).expect("the highest bit is clear")
     }
@@ -83,24 +88,11 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
         if !forwarded.wants_keys {
             self.reply(client, Ok(response.into()), out);
-        } else if let Err(error) = self.start_read(now, Requester::Client(client), ReadRequest::LeaseKeys(response)) {
+        } else if let Err(error) =
+            self.start_read(now, Requester::Client(client), ReadRequest::Query(Query::LeaseKeys(response)))
+        {
             self.reply(client, Err(error), out);
         }
-    }
-
-    /// Adds the keys of a lease to an answer about its time.
-    pub(super) fn with_lease_keys(&self, mut response: LeaseResponse) -> LeaseResponse {
-        if let LeaseResponse::TimeToLive { id, ttl: 0.., keys, .. } = &mut response {
-            keys.extend(self.state.leases().get(*id).into_iter().flat_map(|lease| lease.keys.iter().cloned()));
-        }
-        response
-    }
-
-    /// Lists the leases. Negative numbers come last, as in etcd's database.
-    pub(super) fn lease_list(&self) -> KvResponse {
-        let mut ids: Vec<i64> = self.state.leases().ids().collect();
-        ids.sort_by_key(|id| id.cast_unsigned());
-        KvResponse::Leases(ids)
     }
 
     /// Starts the countdown, with the full time for all leases, when a leader has applied an entry of its own term.
@@ -108,7 +100,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
         // Lease-no-extend: every member counts down from the grant that it applied, and a new leader continues that.
         let due = (self.is_leader() && term == self.log.term()) || self.has_bug(Bug::LeaseNoExtend);
         if self.countdown.is_none() && due {
-            self.countdown = Some(Countdown::start(now, self.state.leases()));
+            self.countdown = Some(Countdown::start(now, self.state.leases(), self.config.batches().few_keys()));
         }
     }
 
@@ -121,7 +113,7 @@ impl<L: ReplicatedLog> KvReplica<L> {
 
             // An alarm has refused the end of a lease, which is tried again.
             (Err(Error::Corrupt), Operation::LeaseRevoke { id }) if countdown.remaining(now, *id).is_none() => {
-                self.state.leases().get(*id).into_iter().for_each(|lease| countdown.set(now, *id, lease.ttl));
+                self.state.leases().ttl(*id).into_iter().for_each(|ttl| countdown.set(now, *id, ttl));
             }
             _ => {}
         }
@@ -145,48 +137,79 @@ impl<L: ReplicatedLog> KvReplica<L> {
             self.propose_revocations(now);
         }
 
-        self.countdown = None;
+        if let Some(countdown) = self.countdown.take() {
+            self.garbage.push(Box::new(countdown));
+        }
+    }
+
+    /// Answers a request about the time of a lease, whose read index has been applied.
+    pub(super) fn serve_lease(
+        &mut self,
+        now: Time,
+        requester: Requester,
+        request: LeaseRequest,
+        out: &mut Vec<KvOutput<L>>,
+    ) {
+        let wants_keys = matches!(request, LeaseRequest::TimeToLive { keys: true, .. });
+
+        match (requester, self.answer_lease(now, request)) {
+            (Requester::Client(client), Some(response)) if wants_keys => {
+                self.query(now, client, Query::LeaseKeys(response), out);
+            }
+            (Requester::Client(client), response) => {
+                self.reply(client, response.map(Into::into).ok_or(Error::LeaderChanged), out);
+            }
+            (Requester::Peer(to, id), Some(response)) => {
+                out.push(KvOutput::Send { to, message: KvMessage::LeaseResponse { id, response } });
+            }
+            // A peer is not told of a failure: its own deadline ends the request.
+            (Requester::Peer(..), None) => {}
+        }
     }
 
     /// Renews a lease or reads its remaining time; none if this replica does not lead any more.
-    pub(super) fn answer_lease(&mut self, now: Time, request: LeaseRequest) -> Option<LeaseResponse> {
+    fn answer_lease(&mut self, now: Time, request: LeaseRequest) -> Option<LeaseResponse> {
         let countdown = self.countdown.as_mut()?;
-        match request {
-            LeaseRequest::KeepAlive { id } => {
-                // A lease whose revocation is proposed has left the countdown, and must not be renewed.
-                let lease = self.state.leases().get(id).filter(|_| countdown.remaining(now, id).is_some());
-                let ttl = lease.map_or(0, |lease| lease.ttl);
-                if ttl > 0 {
-                    countdown.set(now, id, ttl);
-                }
-                Some(LeaseResponse::KeptAlive { id, ttl })
+        let (LeaseRequest::KeepAlive { id } | LeaseRequest::TimeToLive { id, .. }) = request;
+
+        // A lease whose revocation is proposed has left the countdown, and must not be renewed.
+        let remaining = countdown.remaining(now, id);
+        let granted = self.state.leases().ttl(id).filter(|_| remaining.is_some() || countdown.is_taking_over());
+
+        Some(match (request, granted) {
+            (LeaseRequest::KeepAlive { .. }, Some(ttl)) => {
+                countdown.set(now, id, ttl);
+                LeaseResponse::KeptAlive { id, ttl }
+            }
+            (LeaseRequest::TimeToLive { .. }, Some(granted_ttl)) => {
+                let ttl = remaining.and_then(|time| i64::try_from(time.as_secs()).ok()).unwrap_or(granted_ttl);
+                LeaseResponse::TimeToLive { id, ttl, granted_ttl, keys: Vec::new() }
             }
 
-            LeaseRequest::TimeToLive { id, keys } => {
-                // As in etcd, a missing lease is no error, but has a time to live of -1.
-                let Some((lease, remaining)) = self.state.leases().get(id).zip(countdown.remaining(now, id)) else {
-                    return Some(LeaseResponse::TimeToLive { id, ttl: -1, granted_ttl: 0, keys: Vec::new() });
-                };
-
-                let keys = if keys { lease.keys.iter().cloned().collect() } else { Vec::new() };
-                let ttl = i64::try_from(remaining.as_secs()).unwrap_or(MAX_LEASE_TTL);
-                Some(LeaseResponse::TimeToLive { id, ttl, granted_ttl: lease.ttl, keys })
+            // As in etcd, a missing lease is no error.
+            (LeaseRequest::KeepAlive { .. }, None) => LeaseResponse::KeptAlive { id, ttl: 0 },
+            (LeaseRequest::TimeToLive { .. }, None) => {
+                LeaseResponse::TimeToLive { id, ttl: -1, granted_ttl: 0, keys: Vec::new() }
             }
-        }
+        })
     }
 
     /// Proposes to revoke the expired leases.
     pub(super) fn expire_leases(&mut self, now: Time, out: &mut Vec<KvOutput<L>>) {
-        let expired = self.countdown.as_ref().and_then(Countdown::next).is_some_and(|end| end <= now);
+        let Some(countdown) = &mut self.countdown else { return };
+        countdown.take_over(now, self.state.leases(), self.config.batches().few_keys());
+
+        let expired = countdown.next().is_some_and(|end| end <= now);
         if expired && self.is_leader() {
             out.push(KvOutput::Event(ReplicaEvent::Reached(Failpoint::LeaseOver)));
             self.propose_revocations(now);
         }
     }
 
-    /// Takes each expired lease out of the countdown, and proposes to revoke it.
+    /// Takes expired leases out of the countdown, and proposes to revoke them.
     fn propose_revocations(&mut self, now: Time) {
-        while let Some(id) = self.countdown.as_mut().and_then(|countdown| countdown.take_expired(now)) {
+        for _ in 0..MAX_REVOCATIONS {
+            let Some(id) = self.countdown.as_mut().and_then(|countdown| countdown.take_expired(now)) else { break };
             self.propose_own(Operation::LeaseRevoke { id });
         }
     }

@@ -11,11 +11,11 @@ use grudge_nodes_core::replica::encoding::{digest, encode};
 use grudge_nodes_core::replica::replicated_log::mix;
 use grudge_nodes_core::replica::request_id::AppliedRequests;
 use grudge_nodes_core::storage::snapshot::SnapshotState;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::KvState;
-use crate::kv::lease::Leases;
 use crate::kv::mvcc::{LiveValue, Mvcc, MvccHead, Revision, StoredVersion, VERSION_OVERHEAD};
+use crate::kv::work::PIECE;
 
 type ItemKey = <Mvcc as SnapshotState>::Key;
 type ItemValue = <Mvcc as SnapshotState>::Value;
@@ -26,22 +26,34 @@ const ALARMS: i64 = 0;
 const PROFILES: i64 = 1;
 const LEASE: i64 = 2;
 
+/// A lease, as the head of an old snapshot has it.
+#[derive(Serialize, Deserialize)]
+pub struct LeaseInHead {
+    id: i64,
+    ttl: i64,
+    keys: Vec<Bytes>,
+}
+
 fn own_item(kind: i64, id: i64, value: &impl Serialize) -> (ItemKey, ItemValue) {
     ((ByteView::default(), Revision { main: kind, sub: id }), Some(LiveValue::bare(encode(value))))
 }
 
 impl SnapshotState for KvState {
     /// The leases are in the head only in format versions 1 and 2.
-    type Head = (MvccHead, Leases, AppliedRequests);
+    type Head = (MvccHead, Vec<LeaseInHead>, AppliedRequests);
     type Key = ItemKey;
     type Value = ItemValue;
 
     fn head(&self) -> Self::Head {
-        (self.store.head(), Leases::default(), self.applied.clone())
+        (self.store.head(), Vec::new(), self.applied.clone())
     }
 
     fn from_head((store, leases, applied): Self::Head) -> Option<KvState> {
-        Some(KvState { store: Mvcc::from_head(store)?, leases, applied, ..KvState::default() })
+        let mut state = KvState { store: Mvcc::from_head(store)?, applied, ..KvState::default() };
+        for LeaseInHead { id, ttl, .. } in leases {
+            state.leases.grant(id, ttl);
+        }
+        Some(state)
     }
 
     fn items_after(&self, after: Option<&ItemKey>) -> impl Iterator<Item = (ItemKey, ItemValue)> {
@@ -64,11 +76,6 @@ impl SnapshotState for KvState {
             return self.insert_own(at, value?.value());
         }
 
-        let old_lease = self.store.lease_of(&key);
-        let new_lease = value.as_ref().map_or(0, LiveValue::lease);
-        if old_lease != new_lease {
-            self.leases.attach(&Bytes::copy_from_slice(&key), old_lease, new_lease);
-        }
         self.store.insert((key, at), value)
     }
 
@@ -92,6 +99,15 @@ impl KvState {
             _ => return None,
         }
         Some(())
+    }
+
+    /// Returns the part of the state that a backup has: the keys and the leases.
+    pub(crate) fn as_backup(&self) -> KvState {
+        let mut backup = KvState { store: self.store.clone(), leases: self.leases.clone(), ..KvState::default() };
+        while backup.store.is_deleting() {
+            backup.sweep(PIECE);
+        }
+        backup
     }
 
     /// Returns the oldest revision that can be read.

@@ -64,7 +64,7 @@ fn a_transaction_may_look_at_a_large_store_only_twice() {
 fn conditions_have_the_same_limit() {
     let condition = TxnCondition { span: everything(), relation: Relation::Greater, operand: Operand::Version(0) };
     let request = KvTxnRequest { compare: vec![condition; 3], ..Default::default() };
-    assert_eq!(filled(100).read_txn(&request), Err(Error::TxnTooCostly));
+    assert_eq!(filled(100).execute(&Operation::Txn(request), Audience::Client), Err(Error::TxnTooCostly));
 }
 
 #[test]

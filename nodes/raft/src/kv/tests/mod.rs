@@ -10,5 +10,7 @@ mod lease_clients;
 mod leases;
 mod limits;
 mod other_log;
+mod pieces;
 mod requests;
 mod semantics;
+mod steps;

@@ -7,8 +7,15 @@ use grudge_nodes_core::storage::snapshot::{SnapshotState, decode_head, written_a
 
 use crate::kv::KvState;
 use crate::kv::api::*;
-use crate::kv::command::{Command, Operation};
+use crate::kv::command::Operation;
 use crate::kv::state::Audience;
+use crate::kv::work::{UNLIMITED, at_once};
+
+impl KvState {
+    fn range(&self, request: &KvRangeRequest) -> Result<KvRangeResponse, Error> {
+        at_once(self.store().range(request, UNLIMITED))
+    }
+}
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
@@ -59,7 +66,9 @@ fn with(puts: &[(&str, &str)]) -> KvState {
 }
 
 fn ok(state: &mut KvState, operation: Operation) -> KvResponse {
-    state.execute(&operation, Audience::Client).unwrap_or_else(|error| panic!("{operation:?}: {error}"))
+    let response = state.execute(&operation, Audience::Client).unwrap_or_else(|error| panic!("{operation:?}: {error}"));
+    state.purge();
+    response
 }
 
 fn txn(state: &mut KvState, compare: Vec<TxnCondition>, success: Vec<TxnOp>, failure: Vec<TxnOp>) -> KvTxnResponse {
@@ -352,12 +361,11 @@ fn nested_conditions_are_judged_by_the_state_before() {
 fn a_state_survives_its_encoding_and_repeated_commands() {
     let id = |seq| RequestId { node: NodeId(1), life: 1, seq };
     let mut state = with(&[("a", "1"), ("b", "2")]);
-    let command = Command { id: id(1), operation: Operation::Put(put("a", "3")) };
-    assert!(matches!(state.apply(&command, Audience::Client), Some(Ok(_))));
+    assert_eq!(state.admit(id(1)), Ok(()));
 
     let mut again = written_and_read(&state);
     assert_eq!(again, state);
-    assert_eq!(again.apply(&command, Audience::Client), None, "the snapshot has the applied requests, too");
+    assert_eq!(again.admit(id(1)), Err(Error::Timeout), "the snapshot has the applied requests, too");
     assert_eq!(again, state);
     assert_eq!(decode_head::<KvState>(b"\xff\xff"), None);
 }

@@ -1,7 +1,8 @@
 //! Watches on a store, without a replica.
 
 use super::*;
-use crate::kv::api::WatchOptions;
+use crate::kv::api::{KvEvent, WatchOptions};
+use crate::kv::work::{UNLIMITED, at_once};
 
 const CLIENT: ClientId = ClientId(1);
 
@@ -62,7 +63,7 @@ fn write(store: &mut Mvcc, keys: &'static str) {
     let mut txn = store.begin();
     for key in keys.split(' ') {
         match key.strip_prefix('-') {
-            Some(key) => drop(store.delete(&mut txn, &KeySpan::Key(key.into()))),
+            Some(key) => at_once(store.delete(&mut txn, &KeySpan::Key(key.into()), UNLIMITED)),
             None => drop(store.put(&mut txn, &crate::kv::api::KvPutRequest::new(key, ""))),
         }
     }
@@ -104,6 +105,7 @@ fn a_deletion_at_the_compacted_revision_is_reported() {
     }
 
     watched.store.compact(3).expect("it has that revision");
+    watched.store.purge();
     assert_eq!(watched.watch_from(3), "Created(0); -a@3");
     assert_eq!(watched.watch_from(2), "Created(1); Compacted { id: 1, revision: 3 }");
 }
@@ -118,6 +120,7 @@ fn an_idle_watch_outlives_a_compaction() {
     }
 
     watched.store.compact(3).expect("it has that revision");
+    watched.store.purge();
     assert_eq!(watched.write("a"), "a@4");
 }
 
@@ -166,7 +169,7 @@ fn the_changes_in_a_snapshot_are_reported() {
 #[test]
 fn a_long_history_is_cut_between_revisions() {
     let mut watched = Watched::default();
-    (1..BATCH_CHANGES).for_each(|_| write(&mut watched.store, "z"));
+    (1..reading::BATCH_CHANGES).for_each(|_| write(&mut watched.store, "z"));
     for keys in ["a b", "a"] {
         watched.write(keys);
     }

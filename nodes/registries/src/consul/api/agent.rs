@@ -196,9 +196,9 @@ impl Consul {
             }
 
             ["agent", "checks"] => {
-                let mut checks = Listing::new(catalog, &name, request)?.checks(node, |_| true)?;
-                checks.remove(SERF_HEALTH);
-                checks.into()
+                let own = node.checks.iter().filter(|(id, _)| *id != SERF_HEALTH);
+                let checks = Listing::new(catalog, &name, request)?.checks(node, own)?.into_iter();
+                checks.map(|check| (check["CheckID"].as_str().unwrap_or_default().to_owned(), check)).collect()
             }
 
             _ => return Err(request.unknown()),

@@ -23,7 +23,7 @@ pub(super) const SERVICE_FIELDS: &[&str] =
 pub(super) fn bare_node(datacenter: &str, name: &str, address: &str) -> CatalogNode {
     let document =
         json!({ "Node": name, "Address": address, "Datacenter": datacenter, "TaggedAddresses": {}, "Meta": {} });
-    CatalogNode { document: Json(document), services: BTreeMap::new(), checks: BTreeMap::new() }
+    CatalogNode::new(Json(document))
 }
 
 /// Parses a service, and returns its id and its document.

@@ -148,6 +148,10 @@ pub(super) fn read_transaction(table: &KvTable, request: &HttpRequest) -> Refusa
 }
 
 pub(super) fn read_key(table: &KvTable, key: &str, request: &HttpRequest) -> Refusable<HttpResponse> {
+    if key.is_empty() {
+        return Err(HttpResponse::bad_request("the key is missing: name one, or add ?recurse or ?keys"));
+    }
+
     let entry = table.entries.get(key).ok_or_else(|| HttpResponse::text(404, ""))?;
     Ok(if request.param("raw").is_some() {
         HttpResponse::ok(entry.value.clone())

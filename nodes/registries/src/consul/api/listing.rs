@@ -9,7 +9,7 @@ use super::Refusable;
 use super::filter::Filter;
 use super::parameters::switch;
 use crate::consul::budget::Budget;
-use crate::consul::catalog::{Catalog, CatalogNode, CheckStatus, HealthCheck, is_connect_native, tags};
+use crate::consul::catalog::{Catalog, CatalogNode, CheckStatus, HealthCheck, is_connect_native, is_same, tags};
 
 /// One read of the catalogue. It pays for each document as soon as that is rendered, since documents repeat parts of
 /// others, and a response can be much larger than the state.
@@ -50,12 +50,14 @@ impl<'a> Listing<'a> {
         Ok(Listing { catalog, request, near, budget: Budget::with_tests(filter.tests()), filter })
     }
 
-    /// Returns the nodes that have the requested metadata. No distance is known but that of a node to itself.
-    fn nodes(&self) -> Vec<&'a CatalogNode> {
+    /// Returns the nodes that have the requested metadata, and the service if one is given. No distance is known
+    /// but that of a node to itself.
+    fn nodes(&self, service: Option<&str>) -> Vec<&'a CatalogNode> {
         let meta = || self.request.params("node-meta").map(|pair| pair.split_once(':').unwrap_or((pair, "")));
         let has_meta = |node: &&CatalogNode| meta().all(|(key, value)| node.document.0["Meta"][key] == value);
 
-        let mut nodes: Vec<&CatalogNode> = self.catalog.nodes.values().filter(has_meta).collect();
+        let mut nodes: Vec<&CatalogNode> =
+            self.catalog.nodes_with(service).map(|(_, node)| node).filter(has_meta).collect();
         if let Some(near) = self.near {
             nodes.sort_by_key(|node| node.document.0["Node"] != near);
         }
@@ -76,17 +78,15 @@ impl<'a> Listing<'a> {
         Ok(found)
     }
 
-    /// Returns some checks of a node by their ids.
-    pub fn checks(
+    /// Renders checks of a node, in the order of the lower case of their ids.
+    pub fn checks<'c>(
         &mut self,
         node: &CatalogNode,
-        wanted: impl Fn(&HealthCheck) -> bool,
-    ) -> Refusable<Map<String, Value>> {
-        let mut found = Map::new();
-        for (id, check) in node.checks.iter().filter(|(_, check)| wanted(check)) {
-            found.extend(self.select(render_check(node, id, check))?.map(|check| (id.clone(), check)));
-        }
-        Ok(found)
+        checks: impl IntoIterator<Item = (&'c String, &'c HealthCheck)>,
+    ) -> Refusable<Vec<Value>> {
+        let mut checks = Vec::from_iter(checks);
+        checks.sort_by_cached_key(|(id, _)| id.to_lowercase());
+        checks.into_iter().filter_map(|(id, check)| self.select(render_check(node, id, check)).transpose()).collect()
     }
 
     /// Returns a node's instances of a service that have the requested tags. `kind` is the word before it in the path.
@@ -97,27 +97,21 @@ impl<'a> Listing<'a> {
         }
 
         let is_wanted = |service: &&Value| {
-            service["Service"] == name
-                && (kind != "connect" || is_connect_native(service))
-                && self.request.params("tag").all(|wanted| tags(service).any(|tag| tag == wanted))
+            (kind != "connect" || is_connect_native(service))
+                && self.request.params("tag").all(|wanted| tags(service).any(|tag| is_same(tag, wanted)))
         };
-        node.services.values().map(|service| &service.0).filter(is_wanted).collect()
+        node.instances(name).map(|(_, service)| service).filter(is_wanted).collect()
     }
 
     /// Returns instances at a node, each with its own checks and those of the node.
     fn health(&mut self, node: &CatalogNode, instances: &[&Value]) -> Refusable<Vec<Value>> {
         let only_passing = switch(self.request, "passing")?;
 
-        let mut by_service: BTreeMap<&str, Vec<(&String, &HealthCheck)>> = BTreeMap::new();
-        for (id, check) in node.checks.iter().filter(|_| !instances.is_empty()) {
-            by_service.entry(&check.service).or_default().push((id, check));
-        }
-
         let mut found = Vec::new();
         for service in instances {
             // The checks of the whole node have no service id. If one fails, so do all instances on the node.
             let ids = ["", service["ID"].as_str().unwrap_or_default()];
-            let own = || ids.iter().filter_map(|id| by_service.get(*id)).flatten();
+            let own = || ids.iter().flat_map(|id| node.checks_of(id));
 
             let checks = own().map(|(id, check)| self.budget.pay(render_check(node, id, check)));
             let checks = checks.collect::<Result<Vec<Value>, _>>()?;
@@ -136,7 +130,7 @@ impl<'a> Listing<'a> {
         let is_filtered = self.request.param("filter").is_some();
 
         let mut names: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-        for node in self.nodes() {
+        for node in self.nodes(None) {
             for Json(service) in node.services.values() {
                 if !is_filtered || self.select(flat(node, service))?.is_some() {
                     self.budget.pay(json!([service["Service"], service["Tags"]]))?;
@@ -148,18 +142,17 @@ impl<'a> Listing<'a> {
         Ok(json!(names))
     }
 
-    /// Lists items of every node.
-    fn of_nodes(&mut self, items: impl Fn(&mut Self, &'a CatalogNode) -> Refusable<Vec<Value>>) -> Refusable<Value> {
+    /// Lists items of every node, or of those with a service.
+    fn of_nodes(
+        &mut self,
+        service: Option<&str>,
+        items: impl Fn(&mut Self, &'a CatalogNode) -> Refusable<Vec<Value>>,
+    ) -> Refusable<Value> {
         let mut found = Vec::new();
-        for node in self.nodes() {
+        for node in self.nodes(service) {
             found.extend(items(self, node)?);
         }
         Ok(found.into())
-    }
-
-    /// Lists the checks of every node that have a property.
-    fn checks_with(&mut self, property: impl Fn(&CatalogNode, &HealthCheck) -> bool) -> Refusable<Value> {
-        self.of_nodes(|listing, node| Ok(listing.checks(node, |check| property(node, check))?.into_values().collect()))
     }
 
     /// Answers a read of a path below `/v1`.
@@ -167,31 +160,37 @@ impl<'a> Listing<'a> {
         match *path {
             ["catalog", "services"] => self.service_names(),
             ["catalog", "nodes"] => {
-                self.of_nodes(|listing, node| Ok(listing.select(node.document.0.clone())?.into_iter().collect()))
+                self.of_nodes(None, |listing, node| Ok(listing.select(node.document.0.clone())?.into_iter().collect()))
             }
 
             ["catalog", "node", name] => {
-                let Some(node) = self.catalog.nodes.get(name) else { return Ok(Value::Null) };
+                let Some(node) = self.catalog.node(name) else { return Ok(Value::Null) };
                 Ok(json!({ "Node": node.document.0, "Services": self.services(node)? }))
             }
 
-            ["catalog", kind @ ("service" | "connect"), name] => self.of_nodes(|listing, node| {
+            ["catalog", kind @ ("service" | "connect"), name] => self.of_nodes(Some(name), |listing, node| {
                 let instances = listing.instances(node, kind, name).into_iter();
                 instances.filter_map(|service| listing.select(flat(node, service)).transpose()).collect()
             }),
 
             ["health", kind @ ("service" | "connect" | "ingress"), name] => {
-                self.of_nodes(|listing, node| listing.health(node, &listing.instances(node, kind, name)))
+                self.of_nodes(Some(name), |listing, node| listing.health(node, &listing.instances(node, kind, name)))
             }
 
-            ["health", "node", name] => self.checks_with(|node, _| node.document.0["Node"] == name),
-            ["health", "checks", name] => self.checks_with(|node, check| {
-                node.services.get(&check.service).is_some_and(|service| service.0["Service"] == name)
+            ["health", "node", name] => {
+                self.catalog.node(name).map_or(Ok(Vec::new()), |node| self.checks(node, &node.checks)).map(Value::from)
+            }
+            ["health", "checks", name] => self.of_nodes(Some(name), |listing, node| {
+                listing.checks(node, node.instances(name).flat_map(|(id, _)| node.checks_of(id)))
             }),
 
-            ["health", "state", "any"] => self.checks_with(|_, _| true),
-            ["health", "state", state @ ("passing" | "warning" | "critical" | "unknown")] => {
-                self.checks_with(|_, check| json!(check.status) == state)
+            ["health", "state", state @ ("any" | "passing" | "warning" | "critical" | "unknown")] => {
+                self.of_nodes(None, |listing, node| {
+                    listing.checks(
+                        node,
+                        node.checks.iter().filter(|(_, check)| state == "any" || json!(check.status) == state),
+                    )
+                })
             }
             ["health", "state", _] => {
                 Err(HttpResponse::bad_request("the state must be any, passing, warning, critical or unknown"))

@@ -73,7 +73,7 @@ impl Consul {
             return self.forward_to(io, datacenter, id, request);
         }
 
-        let command = match (method, path) {
+        let mut command = match (method, path) {
             ("GET", ["agent", "connect", ..]) => return self.query(io, id, request),
             ("GET", ["agent" | "status", ..] | ["catalog", "datacenters"]) => {
                 return Ok(Some(respond(request, &self.agent_read(io, path, request)?)));
@@ -93,6 +93,10 @@ impl Consul {
             _ => return Err(request.unknown()),
         };
 
+        // An agent tells the spellings of its own ids apart.
+        if path.first() != Some(&"agent") {
+            self.raft.state.catalog.respell(&mut command);
+        }
         self.propose(io, id, &command)
     }
 

@@ -49,6 +49,8 @@ fn of_write(method: &str, path: &[&str]) -> &'static [&'static str] {
         ("PUT", ["kv", ..]) => &["flags", "cas", "acquire", "release"],
         ("DELETE", ["kv", ..]) => &["cas", "recurse"],
         (_, ["txn"] | ["agent", "connect", "authorize"]) => &["consistent", "stale"],
+        // py-consul sends it, and Consul ignores it.
+        (_, ["catalog", "register"]) => &["node-meta"],
         (_, ["agent", "service", "register"]) => &["replace-existing-checks"],
         (_, ["agent", "check", "pass" | "warn" | "fail", ..]) => &["note"],
         (_, ["agent", "maintenance"] | ["agent", "service", "maintenance", ..]) => &["enable", "reason"],

@@ -55,9 +55,13 @@ fn topic(request: &HttpRequest) -> Topic {
         [_, "connect", "ca", "roots"] | [_, "agent", "connect", "ca", "roots"] => Topic::Authority,
         [_, "agent", "connect", "ca", "leaf", _] => Topic::Leaves,
         [_, "connect", ..] | [_, "agent", "connect", ..] => Topic::Intentions,
-        [_, "catalog" | "health", "service" | "connect" | "checks", name] => Topic::Service((*name).to_owned()),
+        [_, "catalog" | "health", "service" | "connect" | "checks", name] => Topic::Service(name.to_lowercase()),
         _ => Topic::Catalog,
     }
+}
+
+fn is_stale(request: &HttpRequest) -> bool {
+    request.param("stale").or(request.param("cached")).is_some()
 }
 
 /// Returns the longest time for which a read may block.
@@ -133,11 +137,12 @@ impl Consul {
             self.shared_answer = Some(SharedAnswer { request: request.clone(), index, response: response.clone() });
         }
 
-        // Consul's Go client insists on the last header, which is not measured here.
+        // Clients bound the age of stale data by this. Any other read is as recent as the leader.
+        let age = if is_stale(request) { self.raft.log.since_leader(io.now) } else { Duration::ZERO };
         response
             .with("x-consul-index", index)
             .with("x-consul-knownleader", self.raft.log.leader().is_some())
-            .with("x-consul-lastcontact", 0)
+            .with("x-consul-lastcontact", age.as_millis())
     }
 
     fn render(&self, io: &Io<Self>, id: RequestId, request: &HttpRequest, topic: &Topic) -> Refusable<HttpResponse> {
@@ -165,7 +170,7 @@ impl Consul {
     /// Serves a read in the mode that it asks for.
     pub(super) fn read(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest) -> Handled {
         let falls_back = io.has_bug(Bug::ConsulStaleFallback) && self.raft.log.leader().is_none();
-        let stale = request.param("stale").or(request.param("cached")).is_some();
+        let stale = is_stale(request);
         let consistent = request.param("consistent").is_some();
 
         // In the default mode the leader trusts that it still leads, which saves a round trip and may be wrong for a

@@ -63,6 +63,7 @@ pub(super) fn refused(refusal: Refusal) -> HttpResponse {
         }
         Refusal::UnknownSession(id) => HttpResponse::text(500, format!("invalid session {id:?}")),
         Refusal::UnknownService(id) => HttpResponse::text(404, format!("there is no service with the ID {id:?}")),
+        Refusal::UnregisteredService(id) => HttpResponse { status: 500, ..refused(Refusal::UnknownService(id)) },
         Refusal::Unhealthy => HttpResponse::text(500, "the session's node or one of its checks is missing or critical"),
         Refusal::NoTimeToLive => HttpResponse::bad_request("only a check with a TTL takes reports"),
         Refusal::NotFound => HttpResponse::text(404, "there is no service or check with this ID"),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::body::{Fields, document};
 use super::{Refusable, uuid};
 use crate::consul::budget::Budget;
-use crate::consul::catalog::SERF_HEALTH;
+use crate::consul::catalog::{SERF_HEALTH, is_same};
 use crate::consul::state::{ConsulCommand, ConsulSession, ConsulState};
 use crate::consul::{Consul, node_name};
 
@@ -101,7 +101,7 @@ fn render((id, session): (&String, &ConsulSession)) -> Value {
 pub(super) fn read(state: &ConsulState, request: &HttpRequest) -> Refusable<Value> {
     let found: Vec<_> = match request.route().1[2..] {
         ["list"] => state.sessions.iter().collect(),
-        ["node", node] => state.sessions.iter().filter(|(_, session)| session.node == node).collect(),
+        ["node", node] => state.sessions.iter().filter(|(_, session)| is_same(&session.node, node)).collect(),
         ["info", id] => state.sessions.get_key_value(id).into_iter().collect(),
         _ => return Err(request.unknown()),
     };

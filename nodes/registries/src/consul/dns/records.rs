@@ -1,6 +1,6 @@
 //! The records of nodes and services.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use grudge_nodes_core::replica::replicated_log::Index;
@@ -52,23 +52,16 @@ fn number(value: &Value) -> u16 {
 
 impl ServiceLookup {
     fn matches(&self, service: &Value) -> bool {
-        text(&service["Service"]).eq_ignore_ascii_case(&self.name)
-            && self.tag.as_ref().is_none_or(|wanted| tags(service).any(|tag| tag.eq_ignore_ascii_case(wanted)))
+        self.tag.as_ref().is_none_or(|wanted| tags(service).any(|tag| tag.eq_ignore_ascii_case(wanted)))
             && (!self.only_connect || is_connect_native(service))
     }
 
     /// Returns the healthy instances at a node. One with a warning counts, with its weight for that case.
     fn instances<'a>(&self, name: &'a str, node: &'a CatalogNode) -> Vec<Instance<'a>> {
-        let mut worst: BTreeMap<&str, CheckStatus> = BTreeMap::new();
-        for check in node.checks.values().filter(|check| check.status != CheckStatus::Passing) {
-            let status = worst.entry(&check.service).or_insert(check.status);
-            *status = check.status.max(*status);
-        }
-
         let node_address = text(&node.document.0["Address"]);
-        let instance = |(id, Json(service)): (&'a String, &'a Json)| {
+        let instance = |(id, service): (&'a String, &'a Value)| {
             // The checks of the whole node have no service id.
-            let weight = match worst.get("").max(worst.get(id.as_str())) {
+            let weight = match node.checks_of("").chain(node.checks_of(id)).map(|(_, check)| check.status).max() {
                 None | Some(CheckStatus::Passing) => number(&service["Weights"]["Passing"]),
                 Some(CheckStatus::Warning) => number(&service["Weights"]["Warning"]),
                 Some(CheckStatus::Critical) => return None,
@@ -79,7 +72,7 @@ impl ServiceLookup {
             (address.len().max(name.len()) <= MAX_NAME_BYTES).then_some(instance)
         };
 
-        node.services.iter().filter(|(_, service)| self.matches(&service.0)).filter_map(instance).collect()
+        node.instances(&self.name).filter(|(_, service)| self.matches(service)).filter_map(instance).collect()
     }
 }
 
@@ -134,9 +127,7 @@ impl Zone<'_> {
     }
 
     fn node(&self, name: &str) -> Option<DnsAnswer> {
-        let nodes = &self.catalog.nodes;
-        let in_any_case = || nodes.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, node)| node);
-        let Json(document) = &nodes.get(name).or_else(in_any_case)?.document;
+        let Json(document) = &self.catalog.node(name)?.document;
 
         let meta = document["Meta"].as_object().filter(|_| self.wants(RecordType::Txt)).into_iter().flatten();
         let texts =
@@ -151,7 +142,7 @@ impl Zone<'_> {
     }
 
     fn service(&self, lookup: &ServiceLookup, rng: &mut ChaCha8Rng) -> Option<DnsAnswer> {
-        let nodes = self.catalog.nodes.iter();
+        let nodes = self.catalog.nodes_with(Some(&lookup.name));
         let mut instances: Vec<Instance<'_>> = nodes.flat_map(|(name, node)| lookup.instances(name, node)).collect();
         if instances.is_empty() {
             return None;

@@ -88,3 +88,22 @@ fn a_new_leader_gives_every_session_its_full_timeout() {
     let (_, resumed) = server.connect(Some((session, password)));
     assert!(matches!(resumed[..], [ZkReply::Connected { .. }]), "{resumed:?}");
 }
+
+#[test]
+fn the_end_of_a_large_session_is_applied_in_pieces() {
+    use crate::znode::service::EPHEMERALS_PER_STEP;
+
+    let mut server = Server::start();
+    let (owner, ..) = server.open();
+    let creates = (0..2 * EPHEMERALS_PER_STEP + 1).map(|nth| create_op(&format!("/{nth}"), Ephemeral));
+    server.call(owner, ClientOp::Write(WriteOp::Multi(creates.collect()))).expect("created");
+    server.send(owner, ClientOp::Write(WriteOp::CloseSession));
+
+    let left = [(); 3].map(|()| {
+        assert_eq!(server.take_replies(owner), []);
+        server.tick();
+        server.service.state().tree.ephemeral_count()
+    });
+    assert_eq!(left, [EPHEMERALS_PER_STEP + 1, 1, 0]);
+    assert!(matches!(server.take_replies(owner)[..], [ZkReply::Answer { result: Ok(_), .. }, ZkReply::Close]));
+}

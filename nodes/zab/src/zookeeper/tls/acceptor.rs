@@ -10,6 +10,7 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{Error, InconsistentKeys, ServerConfig};
 use x509_cert::Certificate;
 use x509_cert::attr::AttributeTypeAndValue;
@@ -38,7 +39,12 @@ impl TlsOptions {
     /// Reads the stores.
     pub fn acceptor(&self) -> anyhow::Result<Acceptor> {
         #[allow(deprecated, reason = "ring has no post-quantum algorithms, but builds much faster than aws-lc")]
-        let provider = Arc::new(ring::default_provider());
+        let mut provider = ring::default_provider();
+        provider.cipher_suites.retain(|suite| {
+            let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
+            is_allowed(self.cipher_suites.as_deref(), &name)
+        });
+        let provider = Arc::new(provider);
 
         let own = self.key_store.read("ssl.keyStore")?;
         let key =
@@ -63,11 +69,24 @@ impl TlsOptions {
         let is_of_another_key = certified.keys_match() == Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch));
         anyhow::ensure!(!is_of_another_key, "the first certificate in ssl.keyStore is not that of its key");
 
+        let versions = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
+        let versions =
+            versions.filter(|(name, _)| is_allowed(self.versions.as_deref(), name)).map(|(_, version)| version);
+
         let certificate = SingleCertAndKey::from(certified);
-        let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let builder = ServerConfig::builder_with_provider(provider)
+            .with_protocol_versions(&Vec::from_iter(versions))
+            .context(
+            "ssl.enabledProtocols and ssl.ciphersuites leave no way to connect: allow TLSv1.2 or TLSv1.3, with a suite \
+             that has AES-GCM or ChaCha20",
+        )?;
         let config = builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(certificate));
         Ok(Acceptor(Arc::new(config).into()))
     }
+}
+
+fn is_allowed(allowed: Option<&[String]>, name: &str) -> bool {
+    allowed.is_none_or(|allowed| allowed.iter().any(|it| it == name))
 }
 
 /// Returns the subject of a certificate as Java's `X500Principal` writes it, which is its identity in the scheme `x509`.

@@ -35,6 +35,10 @@ pub struct TlsOptions {
     pub trust_store: StoreFile,
     /// What is asked of a client's certificate.
     pub client_auth: ClientAuth,
+    /// The only versions that are allowed, such as `TLSv1.3` (`ssl.enabledProtocols`).
+    pub versions: Option<Vec<String>>,
+    /// The only cipher suites that are allowed, by their names at IANA (`ssl.ciphersuites`).
+    pub cipher_suites: Option<Vec<String>>,
 }
 
 /// The place and the password of a store.

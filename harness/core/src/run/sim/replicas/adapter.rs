@@ -2,7 +2,6 @@
 //!
 //! Every call that can run the code of a replica is [contained](contain).
 
-use std::collections::BTreeSet;
 use std::mem::{replace, take};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -42,8 +41,8 @@ pub(super) struct ReplicaWorld<P: SimReplica> {
     administrator: Option<Box<dyn Administrator<P>>>,
     /// The connection of the administrator's last attempt.
     connection: Option<ClientId>,
-    /// The nodes that have lost their disks, and therefore start as members that join.
-    replaced: Arc<Mutex<BTreeSet<NodeId>>>,
+    /// The arguments of each node's next start. Faults that replace its disk change them.
+    arguments: Arc<Mutex<Vec<NodeArgs>>>,
     /// Set if the cluster has to keep its roles without clients in the end.
     tests_idleness: bool,
 }
@@ -85,11 +84,11 @@ impl<P: SimReplica> ReplicaWorld<P> {
         workload: &Workload,
         config: impl Fn(NodeArgs, Time) -> P::Config + Send + 'static,
     ) -> ReplicaWorld<P> {
-        let replaced = Arc::new(Mutex::new(BTreeSet::new()));
-        let joining = Arc::clone(&replaced);
+        let of_node = |node| NodeArgs { id: id(node).0, join: false, ..arguments.clone() };
+        let arguments = Arc::new(Mutex::new(Vec::from_iter((0..spec.nodes).map(of_node))));
+        let shared = Arc::clone(&arguments);
         let configure = move |id: NodeId, _incarnation: u64, wall: Time| {
-            let join = joining.lock().unwrap_or_else(PoisonError::into_inner).contains(&id);
-            config(NodeArgs { id: id.0, join, ..arguments.clone() }, wall)
+            config(shared.lock().unwrap_or_else(PoisonError::into_inner)[index(id)].clone(), wall)
         };
 
         let options = SimOptions::fast(spec.nodes as u64);
@@ -112,7 +111,7 @@ impl<P: SimReplica> ReplicaWorld<P> {
             recorder: ActivityRecorder::default(),
             administrator: P::administrator(),
             connection: None,
-            replaced,
+            arguments,
             tests_idleness: checks_rules && spec.seed.is_multiple_of(SEEDS_PER_IDLE_TEST),
         }
     }
@@ -217,6 +216,14 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
         if self.administrator.is_some() { Some(self) } else { None }
     }
 
+    fn restore(&mut self) -> Result<(), &'static str> {
+        contain(|| P::restore(&mut self.simulator))?;
+        for arguments in self.arguments.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+            arguments.kv.restore = Some("backup".into());
+        }
+        Ok(())
+    }
+
     fn reseed(&mut self, seed: u64) {
         self.simulator.reseed(seed);
     }
@@ -300,6 +307,6 @@ impl<P: SimReplica> Membership for ReplicaWorld<P> {
 
     fn replace_disk(&mut self, node: usize) {
         contain(|| self.simulator.replace_disk(id(node)));
-        self.replaced.lock().unwrap_or_else(PoisonError::into_inner).insert(id(node));
+        self.arguments.lock().unwrap_or_else(PoisonError::into_inner)[node].join = true;
     }
 }

@@ -12,6 +12,7 @@ use grudge_workloads::workload::Workload;
 use super::client_io::{ClientIo, Task};
 use super::clients::{self, TimeLimits};
 use super::session::RequestSession;
+use crate::run::sim::world::NO_BACKUPS;
 
 /// A replica that can be simulated with its clients.
 pub(super) trait SimReplica: Replica<Request: Send, Reply: Send> {
@@ -21,6 +22,11 @@ pub(super) trait SimReplica: Replica<Request: Send, Reply: Send> {
     /// The last request of a front end when a client's connection ends, if it makes one.
     fn goodbye() -> Option<Self::Request> {
         None
+    }
+
+    /// Performs the fault `restore`, or returns the reason for which it cannot.
+    fn restore(_world: &mut World<Self>) -> Result<(), &'static str> {
+        Err(NO_BACKUPS)
     }
 
     /// Returns the means to change the members, if the replica has any.

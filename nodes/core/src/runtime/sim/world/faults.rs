@@ -15,8 +15,8 @@ use super::super::network::{DirectedLink, MessageFilter, between};
 use super::super::options::Packets;
 use super::super::trace::TraceLine;
 use super::super::violation::ViolationKind;
-use super::{Death, Process, ProcessInput, Processor, SimNode, World, panic_message};
-use crate::replica::{ClientId, NodeId, Replica};
+use super::{Death, Process, ProcessInput, Processor, SimEvent, SimNode, World, panic_message};
+use crate::replica::{Checkpoint, ClientId, NodeId, Recovered, Replica};
 use crate::runtime::outbox::Outbox;
 
 /// An fsync that would still take longer when its disk is healed is stalled, and not just slow.
@@ -40,6 +40,22 @@ impl<R: Replica> World<R> {
         let at = self.index(node);
         self.nodes[at].disk = super::SimDisk::new();
         self.nodes[at].to_recover = None;
+    }
+
+    /// Ends a node if it runs, and reads its log; none if that is damaged.
+    pub fn back_up(&mut self, node: NodeId) -> Option<Recovered<R::Record>> {
+        self.crash(node, Crash::Kill);
+        self.node(node).disk.open_log().ok().map(|(_, stored)| stored)
+    }
+
+    /// Ends all nodes, and gives each a new disk with a log. No message of the old cluster reaches the new one.
+    pub fn restore(&mut self, log_of: impl Fn(NodeId) -> Checkpoint<R::Record>) {
+        for node in self.ids() {
+            self.replace_disk(node);
+            let written = self.node(node).disk.open_log().and_then(|(mut log, _)| log.rewrite(&log_of(node)));
+            written.expect("a new disk has no faults");
+        }
+        self.events.retain(|event| !matches!(event, SimEvent::Deliver { .. }));
     }
 
     /// Restarts a node from its disk. Has no effect if it is running, or broke an invariant of its own. If its log

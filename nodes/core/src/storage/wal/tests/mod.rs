@@ -158,6 +158,33 @@ fn a_directory_has_one_log_at_a_time() {
 }
 
 #[test]
+fn a_segment_of_an_earlier_format_takes_no_new_records() {
+    for old in [Vec::new(), vec![record(1)]] {
+        let dir = tempfile::tempdir().expect("a folder");
+        std::fs::write(dir.path().join("wal"), with_version(2, &old)).expect("it is written");
+        open(dir.path()).0.append(&[record(2)]).expect("it is appended");
+
+        assert!(frame::is_current(&std::fs::read(dir.path().join("wal")).expect("it is there")));
+        assert_eq!(open(dir.path()).1.records, [old, vec![record(2)]].concat());
+    }
+}
+
+#[test]
+fn a_later_format_is_called_newer() {
+    let error = parse::<Vec<u8>>(Path::new("wal"), &with_version(200, &[])).err().expect("it is refused");
+    assert!(error.to_string().contains("a newer release has written it"), "{error}");
+}
+
+fn with_version(version: u8, records: &[Vec<u8>]) -> Vec<u8> {
+    let mut file = encode_file(records).expect("they are short");
+    file[11] = version;
+
+    let checksum = crc32fast::hash(&file[..20]);
+    file[20..24].copy_from_slice(&checksum.to_le_bytes());
+    file
+}
+
+#[test]
 fn a_foreign_file_is_refused_and_left_alone() {
     let dir = tempfile::tempdir().expect("a directory");
     for content in [&b""[..], b"short", b"something else entirely", b"grudgewal\0\0\x03 of the far and distant future"]

@@ -38,8 +38,13 @@ fn write() -> Invocation {
 }
 
 fn done(revision: i64) -> Received<KvReply> {
-    let header =
-        KvHeader { member_id: grudge_nodes::replica::roster::MemberId(1), member: NodeId(2), revision, term: 1 };
+    let header = KvHeader {
+        cluster_id: None,
+        member_id: grudge_nodes::replica::roster::MemberId(1),
+        member: NodeId(2),
+        revision,
+        term: 1,
+    };
     Received::Reply(Ok(ResponseWithHeader { header, response: KvResponse::Put(KvPutResponse::default()) }))
 }
 

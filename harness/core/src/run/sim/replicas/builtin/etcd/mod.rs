@@ -6,7 +6,8 @@ mod api;
 mod members;
 mod requests;
 
-use grudge_nodes::replica::replicated_log::ReplicatedLog;
+use grudge_nodes::replica::replicated_log::{ReplicatedLog, mix};
+use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::kv;
 use grudge_testbed::console::exit::Failure;
 use grudge_workloads::client;
@@ -27,8 +28,11 @@ pub(in crate::run::sim::replicas) fn start<L: ReplicatedLog>(test: &ReplicaTest<
         // Each disk of a node needs a token of its own, and no two starts have the same time.
         let joining = if node.join { Some(wall.as_nanos() as u64) } else { None };
 
+        // Before a restore, the count of a node's starts keeps its ids apart.
+        let entropy = if node.kv.restore.is_some() { mix(node.id, wall.as_nanos() as u64) } else { 0 };
+
         // No simulated client lists the members, and entries for them would change the run of every seed.
-        kv::KvConfig { joining, profile: None, ..node.kv_config() }
+        kv::KvConfig { joining, entropy, profile: None, ..node.kv_config() }
     }))
 }
 
@@ -40,6 +44,23 @@ impl<L: ReplicatedLog> SimReplica for kv::KvReplica<L> {
             workload.options,
             client::etcd::operations(workload.name, workload.program).expect(SUPPORTED),
         )
+    }
+
+    fn restore(world: &mut World<Self>) -> Result<(), &'static str> {
+        let live = world.live();
+        if live.iter().any(|(_, replica)| replica.roster().version > 0) {
+            return Err("the members have changed, and a backup has no members");
+        }
+
+        let is_foremost = |one: &Self| {
+            live.iter()
+                .all(|(_, other)| other.log().term() <= one.log().term() && other.log().commit() <= one.applied())
+        };
+        let backup = live.iter().filter(|(_, replica)| is_foremost(replica)).find_map(|(_, it)| it.restored_log());
+        let backup = backup.ok_or("no leader has applied all committed entries")?;
+
+        world.restore(|_| backup.clone());
+        Ok(())
     }
 
     fn administrator() -> Option<Box<dyn Administrator<Self>>> {

@@ -5,6 +5,8 @@ mod frames;
 mod members;
 mod roaming;
 
+use grudge_nodes::protocols::zab::backup;
+use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::znode;
 use grudge_testbed::console::exit::Failure;
 use grudge_workloads::client;
@@ -48,6 +50,15 @@ impl SimReplica for znode::ZkReplica {
 
     fn goodbye() -> Option<Self::Request> {
         Some(znode::ZkRequest::Disconnected)
+    }
+
+    fn restore(world: &mut World<Self>) -> Result<(), &'static str> {
+        // If no log can be read, the nodes report that at their next start.
+        let logs = world.ids().into_iter().filter_map(|node| world.back_up(node));
+        if let Some(latest) = logs.max_by_key(|log| backup::recency(&log.records)) {
+            world.restore(|node| backup::restored_log(&latest, node));
+        }
+        Ok(())
     }
 
     fn administrator() -> Option<Box<dyn Administrator<Self>>> {

@@ -1,11 +1,17 @@
 //! The catalogue: nodes with their services and health checks.
 
+mod names;
+mod spelling;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use grudge_nodes_core::service::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+pub(super) use self::names::is_same;
+use self::names::{Groups, Names};
 
 /// The check that says whether gossip finds a node alive.
 pub(super) const SERF_HEALTH: &str = "serfHealth";
@@ -94,6 +100,57 @@ pub(super) struct CatalogNode {
     pub document: Json,
     pub services: BTreeMap<String, Json>,
     pub checks: BTreeMap<String, HealthCheck>,
+    /// It is empty unless the node is in the catalogue.
+    #[serde(skip)]
+    index: NodeIndex,
+}
+
+#[derive(Debug, Default)]
+struct NodeIndex {
+    services: Names,
+    checks: Names,
+    /// The ids of the services, by the lower case of their names.
+    instances: Groups,
+    /// The ids of the checks, by the ids of their services.
+    checks_of: Groups,
+}
+
+impl CatalogNode {
+    /// Creates a node without services and checks.
+    pub fn new(document: Json) -> CatalogNode {
+        CatalogNode { document, services: BTreeMap::new(), checks: BTreeMap::new(), index: NodeIndex::default() }
+    }
+
+    /// Iterates over its instances of a service, each with its id.
+    pub fn instances<'a>(&'a self, name: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
+        self.index.instances.get(&name.to_lowercase()).map(|id| (id, &self.services[id].0))
+    }
+
+    /// Iterates over the checks of the service with this id, or for the empty id over those of the whole node.
+    pub fn checks_of<'a>(&'a self, service: &str) -> impl Iterator<Item = (&'a String, &'a HealthCheck)> + use<'a> {
+        self.index.checks_of.get(service).map(|id| (id, &self.checks[id]))
+    }
+
+    /// Removes the checks of a service.
+    pub fn remove_checks_of(&mut self, service: &str) {
+        for id in Vec::from_iter(self.index.checks_of.get(service).cloned()) {
+            self.remove_check(&id);
+        }
+    }
+
+    fn add_check(&mut self, id: String, check: HealthCheck) {
+        self.remove_check(&id);
+        self.index.checks.insert(&id);
+        self.index.checks_of.insert(&check.service, &id);
+        self.checks.insert(id, check);
+    }
+
+    fn remove_check(&mut self, id: &str) -> bool {
+        let Some(check) = self.checks.remove(id) else { return false };
+        self.index.checks.remove(id);
+        self.index.checks_of.remove(&check.service, id);
+        true
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -104,8 +161,27 @@ pub(super) enum CatalogItem {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(from = "BTreeMap<String, CatalogNode>")]
 pub(super) struct Catalog {
     pub nodes: BTreeMap<String, CatalogNode>,
+    #[serde(skip)]
+    names: Names,
+    /// The names of the nodes, by the lower case of the names of their services.
+    #[serde(skip)]
+    providers: Groups,
+}
+
+impl From<BTreeMap<String, CatalogNode>> for Catalog {
+    fn from(nodes: BTreeMap<String, CatalogNode>) -> Catalog {
+        let mut catalog = Catalog::default();
+        nodes.into_iter().for_each(|(name, node)| catalog.add(&name, node, true));
+        catalog
+    }
+}
+
+/// Returns the lower case of a service's name.
+fn folded_name(Json(service): &Json) -> String {
+    service["Service"].as_str().unwrap_or_default().to_lowercase()
 }
 
 pub(super) fn tags(service: &Value) -> impl Iterator<Item = &str> {
@@ -118,19 +194,33 @@ pub(super) fn is_connect_native(service: &Value) -> bool {
 }
 
 impl Catalog {
+    /// Finds a node by its name in any case.
+    pub fn node(&self, name: &str) -> Option<&CatalogNode> {
+        self.nodes.get(&self.names.stored(name))
+    }
+
+    /// Iterates over all nodes, or over those with an instance of a service.
+    pub fn nodes_with<'a>(
+        &'a self,
+        service: Option<&str>,
+    ) -> impl Iterator<Item = (&'a String, &'a CatalogNode)> + use<'a> {
+        let all = service.is_none().then(|| self.names.iter());
+        let providers = service.map(|service| self.providers.get(&service.to_lowercase()));
+        all.into_iter().flatten().chain(providers.into_iter().flatten()).map(|name| (name, &self.nodes[name]))
+    }
+
     pub fn check(&self, node: &str, check: &str) -> Option<&HealthCheck> {
         self.nodes.get(node)?.checks.get(check)
     }
 
-    /// Returns the names of a node's services that have these ids. The empty id stands for all.
+    /// Returns the names of a node's services that have these ids, in lower case. The empty id stands for all.
     pub fn service_names(&self, node: &str, ids: &BTreeSet<String>) -> BTreeSet<String> {
         let Some(CatalogNode { services, .. }) = self.nodes.get(node) else { return BTreeSet::new() };
-        let name = |Json(service): &Json| service["Service"].as_str().unwrap_or_default().to_owned();
 
         if ids.contains("") {
-            services.values().map(name).collect()
+            services.values().map(folded_name).collect()
         } else {
-            ids.iter().filter_map(|id| services.get(id)).map(name).collect()
+            ids.iter().filter_map(|id| services.get(id)).map(folded_name).collect()
         }
     }
 
@@ -156,31 +246,64 @@ impl Catalog {
             return Err(check.service.clone());
         }
 
-        let Some(node) = self.nodes.get_mut(name) else {
-            self.nodes.insert(name.to_owned(), new);
-            return Ok(());
-        };
+        self.add(name, new, keep_node);
+        Ok(())
+    }
 
+    fn add(&mut self, name: &str, new: CatalogNode, keep_node: bool) {
+        for id in new.services.keys() {
+            self.remove_service(name, id);
+        }
+
+        self.names.insert(name);
+        let node = self.nodes.entry(name.to_owned()).or_insert_with(|| CatalogNode::new(new.document.clone()));
         if !keep_node {
             node.document = new.document;
         }
 
-        node.services.extend(new.services);
-        node.checks.extend(new.checks);
-        Ok(())
+        for (id, service) in new.services {
+            let folded = folded_name(&service);
+            self.providers.insert(&folded, name);
+            node.index.instances.insert(&folded, &id);
+            node.index.services.insert(&id);
+            node.services.insert(id, service);
+        }
+        new.checks.into_iter().for_each(|(id, check)| node.add_check(id, check));
+    }
+
+    /// Removes a service, but not its checks.
+    fn remove_service(&mut self, name: &str, id: &str) -> Option<Json> {
+        let node = self.nodes.get_mut(name)?;
+        let service = node.services.remove(id)?;
+        node.index.services.remove(id);
+
+        let folded = folded_name(&service);
+        if node.index.instances.remove(&folded, id) {
+            self.providers.remove(&folded, name);
+        }
+        Some(service)
     }
 
     /// Removes an item with all that belongs to it. Returns false if it did not exist.
     pub fn deregister(&mut self, name: &str, item: &CatalogItem) -> bool {
         let Some(node) = self.nodes.get_mut(name) else { return false };
         match item {
-            CatalogItem::Node => self.nodes.remove(name).is_some(),
-            CatalogItem::Check(id) => node.checks.remove(id).is_some(),
+            CatalogItem::Check(id) => node.remove_check(id),
+
+            CatalogItem::Node => {
+                for service in node.services.values() {
+                    self.providers.remove(&folded_name(service), name);
+                }
+                self.names.remove(name);
+                self.nodes.remove(name).is_some()
+            }
 
             CatalogItem::Service(id) => {
                 // The checks of a service go with it; those of the whole node stay.
-                node.checks.retain(|_, check| check.service.is_empty() || check.service != *id);
-                node.services.remove(id).is_some()
+                if !id.is_empty() {
+                    node.remove_checks_of(id);
+                }
+                self.remove_service(name, id).is_some()
             }
         }
     }
