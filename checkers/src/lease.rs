@@ -16,6 +16,9 @@
 //! *early expiry*. A `check` that begins after an acknowledged `revoke` does not find the key. Times are the history's,
 //! so they only err on the system's side.
 //!
+//! A cluster that was restored from a backup grants no number of the old one again, or the old holder could renew and
+//! revoke the new lease: that is a *repeated lease*.
+//!
 //! A history without times cannot be judged.
 //!
 //! [`outlived`] demands more: a lease is gone some time after its last renewal. A system may extend leases when its
@@ -27,6 +30,7 @@
 //! `start-clock` to the `ok` of `stop-clock`. A jump of the time of day must end no lease (ZOOKEEPER-1366). The check
 //! takes n log n.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -48,10 +52,15 @@ pub fn check(history: &History) -> Verdict {
 /// The same as [`check`] for a history that is already paired, with the name of the anomaly.
 #[must_use]
 pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
-    check_each(history, "no lease was checked while no clock fault was active", |lease, check| match check.present {
-        false => lease.ended_early(check),
-        true => lease.outlived_revocation(check),
-    })
+    check_each(
+        history,
+        repeated_lease(history),
+        "no lease was checked while no clock fault was active",
+        |lease, check| match check.present {
+            false => lease.ended_early(check),
+            true => lease.outlived_revocation(check),
+        },
+    )
 }
 
 /// Checks that each lease was gone when twice its time to live and `grace` had passed since the end of its last renewal
@@ -64,13 +73,44 @@ pub fn outlived(history: &History, grace: Duration) -> Verdict {
 /// The same as [`outlived`] for a history that is already paired, with the name of the anomaly.
 #[must_use]
 pub fn diagnose_outlived(history: &PairedHistory<'_>, grace: Duration) -> Diagnosis {
-    check_each(history, "no lease was checked after it had expired", |lease, check| {
+    check_each(history, None, "no lease was checked after it had expired", |lease, check| {
         lease.latest_end(grace).filter(|_| check.present).and_then(|end| lease.outlived(check, end))
     })
 }
 
+/// Finds a number that was granted before a restore and after it. A system that also repeats one without a restore does
+/// not name a lease by its number alone, and is not judged.
+fn repeated_lease(history: &PairedHistory<'_>) -> Option<Diagnosis> {
+    let is_restore =
+        |event: &&Event| event.process == Process::Nemesis && event.f == "start-restore" && event.kind == Kind::Ok;
+    let restores: Vec<u64> = history.events().iter().filter(is_restore).map(|event| event.time).collect();
+    let restores_before = |event: &Event| restores.partition_point(|time| *time < event.time);
+
+    let mut last_grants = BTreeMap::new();
+    let mut first = None;
+    for grant in history.operations().iter().filter(|it| it.f() == "grant" && it.outcome() == Outcome::Ok) {
+        let completion = grant.completion?;
+        let number = completion.value.get("lease")?.to_string();
+        let Some(earlier) = last_grants.insert(number.clone(), *grant) else { continue };
+
+        if restores_before(earlier.invoke) == restores_before(completion) {
+            return None;
+        }
+        first.get_or_insert((number, earlier, *grant));
+    }
+
+    let (number, earlier, later) = first?;
+    let reason = format!(
+        "repeated lease: after a restore, the grant of {} got the number {number}, which that of {} had got before it",
+        later.events(),
+        earlier.events()
+    );
+    Some(ViolationName::Anomaly("repeated lease").diagnosis(Witness::of(None, reason, vec![earlier, later])))
+}
+
 fn check_each<'h>(
     history: &PairedHistory<'h>,
+    found: Option<Diagnosis>,
     nothing: &str,
     judge: impl Fn(&Lease<'h>, &LeaseCheck<'h>) -> Option<LeaseViolation<'h>>,
 ) -> Diagnosis {
@@ -80,7 +120,7 @@ fn check_each<'h>(
 
     let clocks = clock_faults(history.events());
     let mut judged = 0;
-    let mut violations = Vec::new();
+    let mut violations = Vec::from_iter(found);
     let mut names = Vec::new();
     for (key, operations) in by_key(history.operations().to_vec()) {
         let lease = match Lease::of(&operations) {
@@ -107,7 +147,7 @@ fn check_each<'h>(
         }
     }
 
-    if judged == 0 {
+    if judged == 0 && violations.is_empty() {
         return Diagnosis::unknown(nothing);
     }
     Diagnosis::of_all(violations)

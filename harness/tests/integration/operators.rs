@@ -10,8 +10,9 @@ fn history_with(system: &str, fault: &str) -> String {
     );
 
     let (output, folder) = run(&file, "test test.toml --store store", 0);
-    let history = std::fs::read_to_string(folder.path().join("store/latest/history.csv"));
-    history.unwrap_or_else(|error| panic!("{error}: {}", printed(&output)))
+    let tests = std::fs::read_dir(folder.path().join("store")).expect("the run is stored").flatten();
+    let history = tests.filter_map(|test| std::fs::read_to_string(test.path().join("latest/history.csv")).ok()).last();
+    history.unwrap_or_else(|| panic!("no history: {}", printed(&output)))
 }
 
 /// `tools` is the system whose programs the fault needs.

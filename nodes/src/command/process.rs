@@ -12,8 +12,9 @@ use crate::runtime::driver::{self, Charter, Driver, Handle, StopReason};
 use crate::runtime::tasks;
 use crate::storage::wal;
 
-/// The folders in which the originals keep data that no replica can read.
-const FOREIGN_FOLDERS: [(&str, &str); 2] = [("Apache ZooKeeper", "version-2"), ("Consul", "serf")];
+/// The folders in which the originals keep their data. A backup of etcd has become a log before this is looked at.
+const FOREIGN_FOLDERS: [(&str, &str); 3] =
+    [("etcd", "member/snap"), ("Apache ZooKeeper", "version-2"), ("Consul", "serf")];
 
 /// The addresses and files of a replica.
 #[derive(Debug)]

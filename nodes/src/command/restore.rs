@@ -34,7 +34,8 @@ pub(super) fn restore<L: ReplicatedLog>(
         ensure!(
             !backup::has_served(data).with_context(|| format!("cannot read the log of etcd in {}", data.display()))?,
             "etcd has run in {}, and its database may lack writes that only its log has: start etcd, take a backup with \
-             `etcdctl snapshot save`, and give that to --restore with an empty directory",
+             `etcdctl snapshot save`, and give that to --restore with an empty directory. If it has not, give \
+             {ETCD_DATABASE} to --restore",
             data.display()
         );
     }

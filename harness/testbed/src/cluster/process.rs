@@ -237,6 +237,11 @@ impl NodeProcess {
 
     /// Notes that its disk was wiped, and returns the work that must be done before its next start.
     pub(crate) fn reinstall(&mut self, limit: Duration) -> impl Future<Output = Result<(), ClusterError>> + use<> {
+        // The backup to which these arguments refer has gone with the disk.
+        if self.launcher.start.backup.as_ref().is_some_and(|backup| backup.arguments == self.next.arguments) {
+            self.next.arguments.clear();
+        }
+
         let has_init = !self.launcher.start.init.is_empty();
         self.next.content = if has_init { DiskContent::Installed } else { DiskContent::Empty };
 

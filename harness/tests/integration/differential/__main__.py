@@ -9,12 +9,16 @@ revisions, versions and sessions only relatively, so it keeps a meaning when oth
 import argparse
 import collections
 import importlib
+import os
 import random
 import sys
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 sys.path += [str(TESTS), str(TESTS / "etcd"), str(TESTS / "zookeeper")]
+
+# gRPC would start its threads again in each child, which then may crash before it has become a server.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 
 # The requests after which both servers begin anew, so that a difference has a short history.
 ROUND = 5000

@@ -15,7 +15,12 @@ fn compare(original: &str, client: &str, options: &[&str]) -> Option<Output> {
     let mut python = Command::new("python3");
     python.arg("-B").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/differential"));
     python.arg(original).args(options).env("GRUDGE", env!("CARGO_BIN_EXE_grudge"));
-    is_installed(original).then(|| python.output().expect("python3 was there a moment ago"))
+
+    // `make test` installs Consul here, where the tests of whole clusters do not find it.
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/consul/bin");
+    python.env("PATH", format!("{}:{}", std::env::var("PATH").unwrap_or_default(), folder.display()));
+    (folder.join(original).exists() || is_installed(original))
+        .then(|| python.output().expect("python3 was there a moment ago"))
 }
 
 fn assert_same(original: &str, client: &str, options: &[&str]) {

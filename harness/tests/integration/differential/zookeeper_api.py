@@ -20,6 +20,7 @@ VERSIONS = [0, 0, 1, 2, 3, -2]
 USERS = [None, "ann:word", "super:grudge"]
 IDS = [("world", "anyone")] * 4 + [("auth", "any"), ("digest", make_digest_acl_credential("ann", "word")), ("ip", "127.0.0.0/8")]
 ODD_IDS = [("world", "x"), ("digest", "ann"), ("digest", "a:b:c"), ("ip", "10.0.0.1"), ("ip", "1.2.3"), ("ip", "1.2.3.4/33"), ("x", "y")]
+UNUSED = 9
 FLAG = [True]
 
 
@@ -107,8 +108,15 @@ class Server(Ensemble, CopiedBackups):
                 return False
 
         events = [self.events(session) for session in range(len(USERS))]
+
+        # ZooKeeper never answers a connection that it accepts before it has a database, so the clients try another port.
+        for client in self.sessions:
+            client.set_hosts(self.hosts(UNUSED))
         self.kill(self.number)
         self.serve()
+        for client in self.sessions:
+            client.set_hosts(self.hosts(self.number))
+
         until("the sessions are resumed", lambda: all(map(is_back, self.sessions)))
         return events
 
@@ -144,6 +152,10 @@ class Server(Ensemble, CopiedBackups):
         answer = self.invoke(self.sessions[session], method.replace("set_data", "set"), **fields)
         if method == "get_children" and not isinstance(answer, Exception):
             (answer[0] if "include_data" in fields else answer).sort()
+
+        # ZooKeeper keeps an entry twice if `auth` has stood for it, too.
+        if method == "get_acls" and not isinstance(answer, Exception):
+            answer[0][:] = dict.fromkeys(answer[0])
         return self.shown(answer)
 
     def multi(self, session, operations):

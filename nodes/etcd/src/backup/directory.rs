@@ -30,7 +30,7 @@ struct HardState {
     term: u64,
 }
 
-/// Returns true if a data directory has a log of etcd that has seen an election, or that cannot be decoded.
+/// Returns true unless a data directory of etcd has a log that has seen no election.
 pub fn has_served(data: &Path) -> io::Result<bool> {
     let folder = data.join(LOG_FOLDER);
     let mut start = Vec::new();
@@ -39,8 +39,8 @@ pub fn has_served(data: &Path) -> io::Result<bool> {
         Ok(file) => {
             file.take(START_BYTES).read_to_end(&mut start).map(|_| last_term(&start).is_none_or(|term| term > 1))
         }
-        // A long log loses its first segments.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(folder.exists()),
+        // A long log loses its first segments, and `--wal-dir` puts it elsewhere.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) => Err(error),
     }
 }

@@ -23,6 +23,8 @@ use super::work::COPY;
 
 /// The maximum number of responses with events that a stream may have unacknowledged.
 const WINDOW: usize = 8;
+/// The ticks, of a millisecond or more, in which streams may catch up after a sweep before a compaction ends their watches.
+const GRACE_TICKS: u32 = 2_000;
 
 /// Identifies a watch among those of all streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,6 +49,9 @@ pub(super) struct Watchers {
     awaiting_progress: BTreeSet<ClientId>,
     /// The watches that wait for the sweep of a large deletion, by its revision.
     parked: BTreeSet<(i64, WatchKey)>,
+    /// The streams that are catching up after a sweep, and the ticks that they have left.
+    excused: BTreeSet<ClientId>,
+    grace: u32,
     /// Set if a piece of work was not enough. The next one waits for [`Watchers::resume`].
     is_busy: bool,
     responses: Vec<(ClientId, StreamResponse)>,
@@ -90,8 +95,14 @@ impl Watchers {
         self.is_busy
     }
 
+    /// Returns true while watches are late for no fault of their clients.
+    pub(super) fn needs_history(&self) -> bool {
+        self.is_busy || (self.grace > 0 && !self.excused.is_empty())
+    }
+
     /// Allows another piece of work.
     pub(super) fn resume(&mut self) {
+        self.grace = self.grace.saturating_sub(1);
         self.is_busy = false;
     }
 
@@ -143,6 +154,7 @@ impl Watchers {
             StreamRequest::Acknowledge => stream.unacknowledged = stream.unacknowledged.saturating_sub(1),
 
             StreamRequest::Close => {
+                self.excused.remove(&client);
                 for watch in self.streams.remove(&client).unwrap_or_default().watches.into_values() {
                     self.synced.remove(WatchKey { client, id: watch.id }, &watch.span);
                 }
@@ -217,6 +229,8 @@ impl Watchers {
             self.parked.pop_first();
             if let Some(stream) = self.streams.get_mut(&client) {
                 stream.backlog.extend(stream.parked.take(&id));
+                self.excused.insert(client);
+                self.grace = GRACE_TICKS;
                 self.ready.insert(client);
             }
         }
@@ -283,6 +297,10 @@ impl Watchers {
                 stream.unacknowledged += 1;
                 self.responses.push((client, StreamResponse::Events { id, events, fragment: watch.options.fragment }));
             }
+        }
+
+        if stream.backlog.is_empty() {
+            self.excused.remove(&client);
         }
 
         if stream.progress_requested && self.revision < store.revision() {

@@ -26,6 +26,9 @@ const MAX_BUFFER: u64 = 0xfffff;
 /// The beginnings of the keys about TLS, and of those among them that keep no client from the secure port.
 const OF_TLS: &[&str] = &["ssl.", "jdk.tls.", "com.sun.net.ssl.", "java.security.properties"];
 const HARMLESS_OF_TLS: &[&str] = &[
+    "jdk.tls.client.",
+    "jdk.tls.ephemeralDHKeySize",
+    "jdk.tls.rejectClientInitiatedRenegotiation",
     "ssl.handshakeDetectionTimeoutMillis",
     "ssl.hostnameVerification",
     "ssl.keyStore.",
@@ -43,10 +46,7 @@ pub(super) fn is_switch(key: &str) -> bool {
 pub(super) fn forbids(key: &str, value: &str) -> bool {
     match key {
         "DigestAuthenticationProvider.digestAlg" => !value.replace('-', "").eq_ignore_ascii_case("SHA1"),
-        "jute.maxbuffer" => {
-            let bytes = value.strip_prefix("0x").map_or_else(|| value.parse(), |hex| u64::from_str_radix(hex, 16));
-            bytes.is_ok_and(|bytes| bytes < MAX_BUFFER)
-        }
+        "jute.maxbuffer" => java_number(value).is_some_and(|bytes| bytes < MAX_BUFFER),
         _ => is_switch(key) && !is_off(value),
     }
 }
@@ -58,6 +58,12 @@ pub(super) fn restricts_tls(key: &str, value: &str) -> bool {
         && !begins_with(HARMLESS_OF_TLS)
         && !is_off(value)
         && (key, value) != ("ssl.authProvider", "x509")
+}
+
+/// Parses a number as Java's `Integer.decode` does.
+fn java_number(text: &str) -> Option<u64> {
+    let prefixes = [("0x", 16), ("0X", 16), ("#", 16), ("0", 8), ("", 10)];
+    prefixes.into_iter().find_map(|(prefix, radix)| u64::from_str_radix(text.strip_prefix(prefix)?, radix).ok())
 }
 
 fn is_off(value: &str) -> bool {
@@ -73,7 +79,7 @@ mod tests {
         for (key, stopping, harmless) in [
             ("enforceQuota", "TRUE", "false"),
             ("maxCnxns", "100", "0"),
-            ("jute.maxbuffer", "0x400", "4194304"),
+            ("jute.maxbuffer", "#400", "4194304"),
             ("DigestAuthenticationProvider.digestAlg", "SHA3-256", "SHA-1"),
             ("ssl.crl", "true", "false"),
             ("ssl.authProvider", "own", "x509"),

@@ -1,5 +1,7 @@
 //! `grudge node zab` with options alone.
 
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 
 use anyhow::Context;
@@ -95,6 +97,22 @@ fn restore(backup: &Path, process: &Process) -> anyhow::Result<()> {
     }
 
     anyhow::ensure!(wal::exists(backup), "it is no copy of a data directory of zab");
-    let (_, stored) = Wal::open(backup)?;
+
+    // To open a log is to repair it, so a copy is opened.
+    let copy = process.data.join("restoring");
+    let _absent = fs::remove_dir_all(&copy);
+    fs::create_dir(&copy)?;
+    for entry in fs::read_dir(backup)? {
+        let path = entry?.path();
+        if let Some(name) = path.file_name().filter(|_| path.is_file()) {
+            io::copy(&mut File::open(&path)?, &mut File::create(copy.join(name))?)?;
+        }
+    }
+
+    let (_, stored) = Wal::open(&copy)?;
+    fs::remove_dir_all(&copy)?;
+    if stored.torn > 0 {
+        tracing::warn!("the last {} bytes of the backup's log are torn or cut, and are left out", stored.torn);
+    }
     Ok(log.rewrite(&zab::backup::restored_log(&stored, process.id))?)
 }

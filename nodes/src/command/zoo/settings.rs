@@ -154,8 +154,8 @@ impl ServiceSettings {
             "ssl.enabledProtocols" => tls.versions = Some(names(value)),
             "ssl.ciphersuites" => tls.cipher_suites = Some(names(value)),
 
-            // As in ZooKeeper 3.8, it is the only version unless a list is given. `TLS` stands for any.
-            "ssl.protocol" if tls.versions.is_none() && value != "TLS" => tls.versions = Some(names(value)),
+            // As in ZooKeeper 3.8, it is the only version unless a list is given. `TLS` and `SSL` stand for any.
+            "ssl.protocol" if tls.versions.is_none() && value.contains(['v', 'V']) => tls.versions = Some(names(value)),
             "ssl.protocol" => {}
 
             // The providers of these schemes are always there.

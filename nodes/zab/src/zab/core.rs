@@ -28,6 +28,8 @@ pub(super) struct PeerCore {
     pub(super) log: ZabLog,
     /// The election round (FLE's logical clock).
     pub(super) round: u64,
+    /// Set from the news that it has lost a disk until it is in sync with a leader.
+    pub(super) is_rejoining: bool,
     /// The highest epoch in any message. Only a hint: safety depends on the epochs that a quorum has accepted.
     pub(super) highest_epoch: u32,
     nonces: u64,
@@ -60,6 +62,7 @@ impl PeerCore {
             config,
             log,
             round: 0,
+            is_rejoining: false,
             highest_epoch: 0,
             nonces: 0,
             writes: 0,
@@ -87,7 +90,7 @@ impl PeerCore {
     /// Returns true while a peer that joins has no leader's history. An earlier member with its number may have
     /// acknowledged transactions, and its vote could elect a peer that lacks them.
     pub(super) fn abstains(&self) -> bool {
-        self.config.is_joining && self.log.current_epoch == 0
+        self.is_rejoining || (self.config.is_joining && self.log.current_epoch == 0)
     }
 
     /// Appends a transaction to the log in memory.

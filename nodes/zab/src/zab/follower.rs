@@ -185,6 +185,7 @@ impl Follower {
         }
 
         self.phase = FollowerPhase::Broadcast(epoch);
+        core.is_rejoining = false;
         core.deliver(committed, out);
         core.set_status(ZabStatus::Following { leader: self.vote.leader, epoch }, out);
         out.push(ZabEffect::Reached(Failpoint::ZabInStep));

@@ -157,12 +157,10 @@ impl Zab {
         }
     }
 
-    /// Lets a peer with an empty log abstain from now on, as if it had been started to join.
+    /// Lets a peer that has no leader abstain until it is in sync with one, whatever its log has.
     pub fn rejoin(&mut self) {
-        let was_joining = std::mem::replace(&mut self.core.config.is_joining, true);
-
-        // It has no history, so it serves no clients, and the next step can begin a new election.
-        if !was_joining && self.core.abstains() {
+        // It serves no clients, so the next step can begin a new election.
+        if self.status() == ZabStatus::Looking && !std::mem::replace(&mut self.core.is_rejoining, true) {
             self.role = ZabRole::Silent;
         }
     }

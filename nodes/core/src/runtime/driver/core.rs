@@ -176,7 +176,7 @@ impl<R: Replica> ReplicaTask<R> {
         inbox: &mut Inbox<R>,
     ) -> Result<std::convert::Infallible, StopReason> {
         let mut replica = catch_panic(|| R::recover(config, Duration::ZERO, stored))?;
-        if self.peers.rejoining_identity().is_some_and(IdentityFile::has_joined) {
+        if self.peers.rejoining_identity().is_some_and(IdentityFile::is_rejoining) {
             replica.rejoin();
         }
 
@@ -263,8 +263,10 @@ impl<R: Replica> ReplicaTask<R> {
                 WakeReason::Asked => return Err(StopReason::Asked),
 
                 WakeReason::Refused(_) if R::CAN_REJOIN => {
-                    replica.rejoin();
-                    self.peers.rejoining_identity().into_iter().for_each(IdentityFile::note_rejoining);
+                    if !self.has_had_leader {
+                        replica.rejoin();
+                    }
+                    self.peers.rejoining_identity().into_iter().for_each(|it| it.note_rejoining(!self.has_had_leader));
                 }
 
                 // A majority has accepted this node, so those that refuse it are the odd ones.
@@ -351,6 +353,12 @@ impl<R: Replica> ReplicaTask<R> {
     fn report(&mut self, event: &ReplicaEvent) {
         log(self.id, event);
         self.has_had_leader |= matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. });
+
+        if matches!(event, ReplicaEvent::Leading { .. } | ReplicaEvent::Following { .. })
+            && let Some(identity) = self.peers.rejoining_identity().filter(|identity| identity.is_rejoining())
+        {
+            identity.note_rejoining(false);
+        }
 
         if let Some(events) = &mut self.events {
             events.note(event);

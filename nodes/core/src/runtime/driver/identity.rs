@@ -55,6 +55,9 @@ struct Identity {
     node: NodeId,
     founders: BTreeSet<NodeId>,
     credentials: Credentials,
+    /// Set while a replica that has had another disk must not vote.
+    #[serde(default)]
+    is_rejoining: bool,
 }
 
 /// The part of an identity that a node shows to its peers.
@@ -166,6 +169,7 @@ impl IdentityFile {
                 let mut identity = Identity::new(charter, log)?;
                 if can_rejoin {
                     identity.credentials.marks.insert(charter.node, identity.credentials.directory);
+                    identity.is_rejoining = identity.credentials.has_joined;
                 }
                 identity.write(data)?;
                 identity
@@ -217,25 +221,25 @@ impl IdentityFile {
         Ok(())
     }
 
-    /// Returns true unless this is the first directory of a founder.
-    pub(super) fn has_joined(&self) -> bool {
-        lock(&self.identity).credentials.has_joined
+    pub(super) fn is_rejoining(&self) -> bool {
+        lock(&self.identity).is_rejoining
     }
 
-    /// Records that the replica rejoins, so that its peers accept it.
-    pub(super) fn note_rejoining(&self) {
+    /// Records that the replica knows of its earlier disk, so that its peers accept it, and whether it still abstains.
+    pub(super) fn note_rejoining(&self, is_rejoining: bool) {
         let _writing = lock(&self.writing);
         let mut identity = lock(&self.identity);
-        if std::mem::replace(&mut identity.credentials.has_joined, true) {
-            return;
+        if is_rejoining && !identity.is_rejoining {
+            tracing::warn!(
+                "this member has run with another data directory, so it does not vote until it has the data of a leader. \
+                 If the others are no majority, and you accept the loss of writes, stop all and delete their files `{FILE}`"
+            );
         }
 
-        tracing::warn!(
-            "this member has run with another data directory, so it does not vote until it has the data of a leader. If \
-             the others are no majority, and you accept the loss of writes, stop all and delete their files `{FILE}`"
-        );
+        identity.credentials.has_joined = true;
+        identity.is_rejoining = is_rejoining;
 
-        // Without the file, the peers tell it again after a restart.
+        // Without this write, it only abstains once more after a restart.
         if let Err(error) = identity.write(&self.data) {
             tracing::warn!(%error, "cannot record that this member rejoins");
         }
@@ -281,6 +285,7 @@ impl Identity {
             node: charter.node,
             founders: charter.members.clone(),
             credentials,
+            is_rejoining: false,
         })
     }
 

@@ -77,10 +77,10 @@ impl<L: ReplicatedLog> KvReplica<L> {
         while self.try_apply_first(now, out) {}
     }
 
-    /// Frees some compacted versions, unless watches are late for no fault of their clients.
+    /// Frees some compacted versions, unless watches still need them.
     fn purge(&mut self) {
         let store = self.state.store();
-        if !self.watchers.is_busy() || store.retained() == store.compacted() {
+        if !self.watchers.needs_history() || store.retained() == store.compacted() {
             self.state.purge();
         }
     }

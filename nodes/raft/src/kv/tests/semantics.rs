@@ -137,7 +137,7 @@ fn limits_projections_and_orders() {
     for (target, order, expected) in [
         (SortField::Key, SortDirection::None, "abc"),
         (SortField::Key, Descend, "cba"),
-        (SortField::Version, Descend, "bca"),
+        (SortField::Version, Descend, "bac"),
         (SortField::Create, Ascend, "bac"),
         (SortField::Mod, Ascend, "acb"),
         (SortField::Value, Ascend, "bca"),

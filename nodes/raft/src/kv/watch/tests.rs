@@ -202,3 +202,26 @@ fn each_watch_gets_its_own_keys_of_a_large_revision_in_their_order() {
     let expected = spans.map(|span| Vec::from_iter(keys.iter().filter(|key| span.contains(key.as_bytes())).cloned()));
     assert_eq!(seen, expected);
 }
+
+#[test]
+fn a_sweep_holds_up_only_the_watches_of_its_keys_and_they_may_catch_up() {
+    let mut watched = Watched::default();
+    let mut txn = watched.store.begin();
+    (0..600).for_each(|nth| _ = watched.store.put(&mut txn, &crate::kv::api::KvPutRequest::new(format!("k{nth}"), "")));
+    watched.store.commit(txn);
+
+    watched.watch_from(0);
+    for span in (0..WINDOW).map(|nth| KeySpan::Key(format!("k{nth}").into())) {
+        watched.ask(StreamRequest::Create(WatchSpec { id: 0, span, start_revision: 0, options: Default::default() }));
+    }
+
+    let mut txn = watched.store.begin();
+    at_once(watched.store.delete(&mut txn, &KeySpan::From("k".into()), UNLIMITED));
+    watched.store.commit(txn);
+    assert_eq!(watched.write("a"), "a@4");
+
+    watched.store.sweep(1 << 20);
+    assert!(watched.responses().starts_with("-k0@3; -k1@3") && watched.watchers.needs_history());
+    assert_eq!(watched.ask(StreamRequest::Acknowledge), "-k7@3");
+    assert!(!watched.watchers.needs_history());
+}

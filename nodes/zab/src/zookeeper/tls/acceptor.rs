@@ -77,8 +77,8 @@ impl TlsOptions {
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&Vec::from_iter(versions))
             .context(
-            "ssl.enabledProtocols and ssl.ciphersuites leave no way to connect: allow TLSv1.2 or TLSv1.3, with a suite \
-             that has AES-GCM or ChaCha20",
+            "ssl.protocol, ssl.enabledProtocols and ssl.ciphersuites leave no way to connect: allow TLSv1.2 or TLSv1.3, \
+             with a suite that has AES-GCM or ChaCha20",
         )?;
         let config = builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(certificate));
         Ok(Acceptor(Arc::new(config).into()))
@@ -86,7 +86,7 @@ impl TlsOptions {
 }
 
 fn is_allowed(allowed: Option<&[String]>, name: &str) -> bool {
-    allowed.is_none_or(|allowed| allowed.iter().any(|it| it == name))
+    allowed.is_none_or(|allowed| allowed.iter().any(|it| it.eq_ignore_ascii_case(name)))
 }
 
 /// Returns the subject of a certificate as Java's `X500Principal` writes it, which is its identity in the scheme `x509`.
