@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Debug;
 
+use bytes::Bytes;
 use grudge_nodes_core::replica::encoding::encode;
 use grudge_nodes_core::replica::replicated_log::{
     Entry, Index, LogConfig, LogEffect, Position, ReadId, ReplicatedLog, Snapshot,
@@ -20,6 +21,8 @@ use super::snapshot_transfer::{SnapshotMessage, TransferStep, Transfers};
 
 /// A log of at most so many bytes is not replaced by a snapshot.
 const MIN_LOG_BYTES: usize = 32 << 10;
+/// One step encodes about so many bytes of a snapshot.
+const SNAPSHOT_BYTES_PER_STEP: usize = 64 << 10;
 /// Number of entries before a snapshot that stay in memory.
 const KEEP_ENTRIES: u64 = 64;
 /// The distance between the positions, and the epochs, that two logs of one cluster report.
@@ -79,6 +82,33 @@ impl Guests {
     }
 }
 
+/// The bytes of a state as it was when they were asked for.
+pub(super) type EncodedParts = Box<dyn Iterator<Item = Bytes> + Send>;
+
+/// A snapshot that is encoded in several steps, while the log goes on.
+struct UnfinishedSnapshot {
+    index: Index,
+    encoded: Vec<u8>,
+    rest: EncodedParts,
+}
+
+impl UnfinishedSnapshot {
+    /// Encodes the next parts. Returns true if none is left.
+    fn advance(&mut self) -> bool {
+        let enough = self.encoded.len() + SNAPSHOT_BYTES_PER_STEP;
+        self.rest.all(|part| {
+            self.encoded.extend_from_slice(&part);
+            self.encoded.len() < enough
+        })
+    }
+}
+
+impl Debug for UnfinishedSnapshot {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "UnfinishedSnapshot({})", self.index)
+    }
+}
+
 /// A state that changes only by commands, in the same way at every node.
 pub(super) trait StateMachine: Debug + Default + Serialize + DeserializeOwned {
     type Command: Serialize + DeserializeOwned;
@@ -88,6 +118,11 @@ pub(super) trait StateMachine: Debug + Default + Serialize + DeserializeOwned {
     type Outcome: Into<HttpResponse>;
 
     fn apply(&mut self, index: Index, command: Self::Command, changes: &mut Vec<Self::Change>) -> Self::Outcome;
+
+    /// Returns its own encoding. A state that may be large encodes the parts only when they are taken.
+    fn encoded_parts(&self) -> EncodedParts {
+        Box::new(std::iter::once(encode(self)))
+    }
 
     /// Returns the parts of the state that its own encoding skips, because the snapshots of earlier releases lack them.
     /// They come last in a snapshot.
@@ -118,7 +153,8 @@ pub(super) struct Replicated<M> {
     requests: AppliedRequests,
     applied: Position,
     growth: LogGrowth,
-    /// The size of the state when it was last reported.
+    unfinished: Option<UnfinishedSnapshot>,
+    /// The size of the state when it was last encoded.
     state_size: usize,
     durable: u64,
     /// The reads that wait for their read index.
@@ -156,6 +192,7 @@ impl<M: StateMachine> Replicated<M> {
             requests: AppliedRequests::default(),
             applied: Position::default(),
             growth: LogGrowth::default(),
+            unfinished: None,
             state_size: 0,
             durable: 0,
             unconfirmed: BTreeMap::new(),
@@ -244,7 +281,11 @@ impl<M: StateMachine> Replicated<M> {
 
     /// Returns the latest time for the next call of [`Replicated::settle`].
     pub fn wake(&self) -> Time {
-        if self.has_ready_read() { Time::ZERO } else { self.log.wake().min(self.transfers.wake()) }
+        if self.has_ready_read() || self.unfinished.is_some() {
+            Time::ZERO
+        } else {
+            self.log.wake().min(self.transfers.wake())
+        }
     }
 
     fn has_ready_read(&self) -> bool {
@@ -262,7 +303,9 @@ impl<M: StateMachine> Replicated<M> {
     fn restore(&mut self, io: &mut Io<impl Service>, snapshot: &Snapshot) {
         (self.state, self.requests) = Self::decode(snapshot).expect("it was decoded before the log saw it");
         self.applied = snapshot.last;
-        self.growth = LogGrowth::after(snapshot.data.len());
+        self.unfinished = None;
+        self.state_size = snapshot.data.len();
+        self.growth = LogGrowth::after(self.state_size);
         self.transfers.withdraw();
         self.group.report(io, ReplicaEvent::Restored { position: snapshot.last.index });
     }
@@ -310,18 +353,11 @@ impl<M: StateMachine> Replicated<M> {
         self.guests.expire(io.now);
 
         let mut news = LogNews { changes: Vec::new(), restored: false, reads: Vec::new() };
-        self.perform(io, &mut news);
+        self.perform(io, &mut news, Io::rewrite);
 
-        let due = self.growth.exceeds(MIN_LOG_BYTES) && self.transfers.allow_compaction(io.now);
-        let snapshot = || {
-            let state = encode(&stored(&self.state, &self.requests));
-            self.growth = LogGrowth::after(state.len());
-            state
-        };
-
-        if due && self.log.compact(self.applied.index, snapshot) {
+        if self.compact(io.now) {
             self.transfers.withdraw();
-            self.perform(io, &mut news);
+            self.perform(io, &mut news, Io::compact);
         }
 
         // A read is linearizable once the state includes all that was committed when it began (Raft dissertation §6.4).
@@ -337,8 +373,33 @@ impl<M: StateMachine> Replicated<M> {
         news
     }
 
-    /// Carries out the log's effects in order.
-    fn perform<S: Replicating>(&mut self, io: &mut Io<S>, news: &mut LogNews<M::Change>) {
+    /// Begins a snapshot if one is due, and goes on with it. Returns true when it has replaced the log.
+    fn compact(&mut self, now: Time) -> bool {
+        if !self.transfers.allow_compaction(now) {
+            self.unfinished = None;
+        } else if self.unfinished.is_none() && self.growth.exceeds(MIN_LOG_BYTES) {
+            let last = encode(&(&self.requests, self.state.additions()));
+            let rest = Box::new(self.state.encoded_parts().chain([last]));
+
+            // To move the bytes later would be a long step. Room that is not used takes no memory.
+            let room = self.log.snapshot().map_or(0, |snapshot| 2 * snapshot.data.len());
+            self.unfinished =
+                Some(UnfinishedSnapshot { index: self.applied.index, encoded: Vec::with_capacity(room), rest });
+        }
+
+        let Some(snapshot) = self.unfinished.take_if(UnfinishedSnapshot::advance) else { return false };
+        self.state_size = snapshot.encoded.len();
+        self.growth = LogGrowth::after(self.state_size);
+        self.log.compact(snapshot.index, || snapshot.encoded.into())
+    }
+
+    /// Carries out the log's effects in order. `replace` replaces its records.
+    fn perform<S: Replicating>(
+        &mut self,
+        io: &mut Io<S>,
+        news: &mut LogNews<M::Change>,
+        replace: fn(&mut Io<S>, Vec<RaftRecord>),
+    ) {
         let mut effects = Vec::new();
         self.log.drain(&mut effects);
 
@@ -346,7 +407,7 @@ impl<M: StateMachine> Replicated<M> {
             match effect {
                 LogEffect::Send { to, message } => io.send(to, self.transfers.outgoing::<S::Message>(message)),
                 LogEffect::Persist(records) => io.persist(records),
-                LogEffect::Rewrite(records) => io.rewrite(records),
+                LogEffect::Rewrite(records) => replace(io, records),
                 LogEffect::Event(event) => self.group.report(io, event),
                 LogEffect::Apply(entry) => self.apply(io, &entry, &mut news.changes),
 

@@ -29,7 +29,12 @@ const MODULES: [(&str, &str); 9] = [
 pub(super) fn to_stderr() {
     let given = std::env::var("GRUDGE_LOG").ok().and_then(|text| text.parse().ok());
     let levels = given.unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
+
+    // Without the hint, each request would look at dozens of disabled lines in the libraries.
+    let most = levels.iter().map(|(_, level)| level).chain(levels.default_level()).max().unwrap_or(LevelFilter::OFF);
     let filter = filter_fn(move |line| levels.would_enable(&name_in_log(line.target()), line.level()));
+    let filter = filter.with_max_level_hint(most);
+
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(std::io::stderr).event_format(Lines);
 
     // A caller in the same process may have installed a subscriber already.

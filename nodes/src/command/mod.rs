@@ -190,8 +190,11 @@ fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<St
     let _ = nix::sys::prctl::set_thp_disable(true);
     yield_to_running_processes();
 
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .on_thread_start(crate::storage::background::lower_priority)
+        .build()
+        .context("cannot start the runtime")?;
     let stop = serve(&runtime)?;
 
     // Front ends may still wait for clients.

@@ -143,3 +143,39 @@ fn a_long_filter_lets_a_request_read_less() {
 
     assert_eq!([status(1), status(64)], ["200", "413"]);
 }
+
+/// Returns the beginning of a script that stores 3,000 keys below `many/`, in 30 folders.
+fn with_many_keys() -> String {
+    let transaction = |folder: usize| {
+        let set = |key| json!({ "KV": { "Verb": "set", "Key": format!("many/{folder:02}/{key:0200}") } });
+        format!("n1 PUT /v1/txn {}\n", serde_json::Value::from_iter((0..100).map(set)))
+    };
+    format!("consul-like 1\nrun 1s\nn1 PUT /v1/kv/other v\n{}", String::from_iter((0..30).map(transaction)))
+}
+
+fn count_after(lines: &str, query: &str) -> usize {
+    last_response(&format!("{}{lines}n1 GET /v1/kv/{query}", with_many_keys())).matches("\"many/").count()
+}
+
+#[test]
+fn a_list_in_pieces_has_each_key_or_folder_once() {
+    let counts = ["many?recurse", "many?keys", "many/?keys&separator=/"].map(|query| count_after("", query));
+    assert_eq!(counts, [3_000, 3_000, 30]);
+}
+
+#[test]
+fn a_snapshot_in_pieces_has_all_keys() {
+    assert_eq!(count_after("run 1s\nkill n1\nstart n1\nrun 1s\n", "?keys"), 3_000);
+}
+
+#[test]
+fn a_large_tree_is_deleted_without_its_neighbours() {
+    let response = last_response(&(with_many_keys() + "n1 DELETE /v1/kv/many?recurse\nn1 GET /v1/kv/?keys"));
+    assert!(response.contains(r#"["other"]"#), "{response}");
+}
+
+#[test]
+fn a_failed_transaction_brings_a_large_tree_back() {
+    let operations = r#"[{"KV":{"Verb":"delete-tree","Key":"many"}},{"KV":{"Verb":"get","Key":"missing"}}]"#;
+    assert_eq!(count_after(&format!("n1 PUT /v1/txn {operations}\n"), "?keys"), 3_000);
+}

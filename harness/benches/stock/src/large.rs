@@ -177,5 +177,15 @@ pub async fn znodes(cluster: &Cluster) -> Result<()> {
     trial.run("count", async || owner.count_descendants_number(parent).await).await?;
     trial.run("list the children", async || owner.list_children(parent).await).await?;
     trial.run("list the ephemerals", async || owner.list_ephemerals(parent).await).await?;
-    trial.run("end their session", async move || anyhow::Ok(drop(owner))).await
+
+    // A new client waits until the nodes are gone, and may give up before that.
+    let left = async || zookeeper_client::Client::connect(&trial.leader).await?.count_descendants_number(parent).await;
+    let end = async move || {
+        drop(owner);
+        while left().await != Ok(0) {
+            sleep(25 * READ_INTERVAL).await;
+        }
+        anyhow::Ok(())
+    };
+    trial.run("end their session", end).await
 }

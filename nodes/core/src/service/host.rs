@@ -12,7 +12,7 @@ use super::{HttpRequest, HttpResponse, Io, Service, ServiceConfig};
 use crate::replica::audit::Audit;
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
-use crate::replica::{ClientId, Input, NodeId, Output, Replica, Time, variant_name};
+use crate::replica::{ClientId, Garbage, Input, NodeId, Output, Replica, Time, variant_name};
 use crate::runtime::event_loops;
 use crate::storage::wal::Recovered;
 
@@ -115,6 +115,10 @@ impl Replica for HttpReplica {
         self.0.keep_alive()
     }
 
+    fn take_garbage(&mut self) -> Vec<Garbage> {
+        self.0.take_garbage()
+    }
+
     fn arriving() -> Option<Bytes> {
         Some(encode(&Envelope::<()>::Arriving))
     }
@@ -143,6 +147,7 @@ impl HttpReplica {
 trait AnyService: Any + Debug + Send {
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>);
     fn abandon(&mut self, client: ClientId);
+    fn take_garbage(&mut self) -> Vec<Garbage>;
     fn wake(&self) -> Time;
     fn keep_alive(&self) -> Vec<(NodeId, Bytes)>;
     fn message_name(&self, message: &[u8]) -> String;
@@ -261,6 +266,7 @@ impl<S: Service> AnyService for Host<S> {
 
     fn step(&mut self, now: Time, input: Input<HttpReplica>, out: &mut Vec<Output<HttpReplica>>) {
         self.io.now = now;
+        self.io.garbage.clear();
         self.handle(input);
 
         // Messages to the node itself skip the network, and may cause further ones.
@@ -290,6 +296,10 @@ impl<S: Service> AnyService for Host<S> {
 
     fn wake(&self) -> Time {
         self.wake
+    }
+
+    fn take_garbage(&mut self) -> Vec<Garbage> {
+        std::mem::take(&mut self.io.garbage)
     }
 
     fn keep_alive(&self) -> Vec<(NodeId, Bytes)> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,8 @@ use super::{HttpReplica, HttpRequest, HttpResponse, Service, ServiceConfig};
 use crate::replica::bugs::Bug;
 use crate::replica::encoding::encode;
 use crate::replica::request_id::RequestId;
-use crate::replica::{ClientId, NodeId, Output, ReplicaEvent, Time};
+use crate::replica::{ClientId, Garbage, NodeId, Output, ReplicaEvent, Time};
+use crate::storage::snapshot::{Checkpoint, PIECE_BYTES};
 
 /// Time after which a request without a response gets 504: its outcome is unknown.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -95,6 +97,7 @@ pub struct Io<S: Service> {
     /// The size of the log in bytes.
     pub(super) log_bytes: usize,
     pub(super) to_self: VecDeque<S::Message>,
+    pub(super) garbage: Vec<Garbage>,
     pub(super) outputs: Vec<Output<HttpReplica>>,
 }
 
@@ -128,6 +131,7 @@ impl<S: Service> Io<S> {
             role: "peer",
             log_bytes: 0,
             to_self: VecDeque::new(),
+            garbage: Vec::new(),
             outputs: Vec::new(),
         };
 
@@ -204,14 +208,34 @@ impl<S: Service> Io<S> {
 
     /// Replaces the whole log, atomically.
     pub fn rewrite(&mut self, records: Vec<S::Record>) {
+        let checkpoint = self.checkpoint(records);
+        self.outputs.push(Output::Rewrite(checkpoint));
+    }
+
+    /// Replaces the log by records that add nothing to it. Large ones are written in the background, so that no later
+    /// action waits for them.
+    pub fn compact(&mut self, records: Vec<S::Record>) {
+        let mut checkpoint = self.checkpoint(records);
+        if self.log_bytes > PIECE_BYTES {
+            checkpoint.redundant = true;
+            checkpoint.pieces = Some(Arc::new(Vec::new()));
+        }
+        self.outputs.push(Output::Rewrite(checkpoint));
+    }
+
+    fn checkpoint(&mut self, records: Vec<S::Record>) -> Checkpoint<Bytes> {
         self.log_bytes = 0;
-        let records = [vec![self.start_record()], self.encode_records(records)].concat();
-        self.outputs.push(Output::Rewrite(records.into()));
+        [vec![self.start_record()], self.encode_records(records)].concat().into()
     }
 
     fn encode_records(&mut self, records: impl IntoIterator<Item = S::Record>) -> Vec<Bytes> {
         let encoded = records.into_iter().map(|record| encode(&Stored::Service(record)));
         encoded.inspect(|bytes| self.log_bytes += bytes.len()).collect()
+    }
+
+    /// Frees a large value. A process does that on another thread.
+    pub fn discard(&mut self, garbage: Garbage) {
+        self.garbage.push(garbage);
     }
 
     /// Reports a change of role, an applied entry or a failpoint.

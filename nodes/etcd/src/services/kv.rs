@@ -32,7 +32,7 @@ impl EtcdService {
                 check_parts(&message)?;
                 Ok(KvRequest::Txn(convert::txn(decode(message)?)?))
             },
-            "Compact" => return self.compact(decode(read_message(body).await?)?).await,
+            "Compact" => return Box::pin(self.compact(decode(read_message(body).await?)?)).await,
             _ => return Err(super::unknown_method(kv_server::SERVICE_NAME, method)),
         };
 

@@ -13,8 +13,9 @@ mod watch;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use futures::{FutureExt, StreamExt, stream};
-use http::{HeaderMap, Request, Response};
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryFutureExt, stream};
+use http::{HeaderMap, Request, Response, Uri};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use tonic::body::Body;
@@ -32,13 +33,12 @@ const REQUIRE_LEADER: &str = "hasleader";
 const AUTH_SERVICE: &str = "etcdserverpb.Auth";
 
 /// Answers a call.
-pub(super) async fn call(service: Arc<EtcdService>, call: Request<Body>) -> Response<Body> {
-    if call.headers().get(REQUIRE_LEADER).is_none_or(|value| value != "true") {
-        return route(service, call).await;
+pub(super) fn call(service: Arc<EtcdService>, call: Request<Body>) -> BoxFuture<'static, Response<Body>> {
+    if call.headers().get(REQUIRE_LEADER).is_some_and(|value| value == "true") {
+        while_led(service, call).unwrap_or_else(Status::into_http).boxed()
+    } else {
+        route(service, call)
     }
-
-    // Few calls take this way, so it must not make the futures of all others larger.
-    while_led(service, call).boxed().await.unwrap_or_else(Status::into_http)
 }
 
 /// Answers a call, but fails at once without a leader, and ends the call when the leader is lost.
@@ -72,15 +72,26 @@ fn trailers(status: &Status) -> HeaderMap {
     trailers
 }
 
-async fn route(service: Arc<EtcdService>, call: Request<Body>) -> Response<Body> {
-    // The path of a gRPC call is `/SERVICE/METHOD`.
+/// Splits the path of a call, `/SERVICE/METHOD`.
+fn service_and_method(uri: &Uri) -> (&str, &str) {
+    uri.path().trim_start_matches('/').split_once('/').unwrap_or_default()
+}
+
+/// Nearly all calls are for the KV service, so they have a future of their own, which is much smaller.
+fn route(service: Arc<EtcdService>, call: Request<Body>) -> BoxFuture<'static, Response<Body>> {
+    if service_and_method(call.uri()).0 != kv_server::SERVICE_NAME {
+        return route_other(service, call).boxed();
+    }
+
+    let (http::request::Parts { uri, .. }, body) = call.into_parts();
+    Box::pin(async move { service.call_kv(service_and_method(&uri).1, body).await.unwrap_or_else(Status::into_http) })
+}
+
+async fn route_other(service: Arc<EtcdService>, call: Request<Body>) -> Response<Body> {
     let uri = call.uri().clone();
-    let (name, method) = uri.path().trim_start_matches('/').split_once('/').unwrap_or_default();
+    let (name, method) = service_and_method(&uri);
 
     let response = match name {
-        kv_server::SERVICE_NAME => {
-            return service.call_kv(method, call.into_body()).await.unwrap_or_else(Status::into_http);
-        }
         watch_server::SERVICE_NAME if method == "Watch" => {
             return service.call_watch(call.into_body()).await.unwrap_or_else(Status::into_http);
         }

@@ -11,6 +11,7 @@ const VALUE_BYTES: usize = 64;
 const TESTS_PER_READ: usize = 8;
 
 /// The number of bytes that a request may still read.
+#[derive(Debug)]
 pub(super) struct Budget(usize);
 
 /// A request has used up its budget.

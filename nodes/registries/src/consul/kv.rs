@@ -1,16 +1,16 @@
 //! Consul's key-value store. Every write is a transaction, most of a single operation.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
-
 use bytes::Bytes;
 use grudge_nodes_core::replica::replicated_log::Index;
 use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, TooLarge};
+use super::paged_map::PagedMap;
 
 /// The bytes that count for an entry of a result beside its key and its value.
 const ENTRY_BYTES: usize = 256;
+/// A tree with more keys is deleted by whole pages.
+const FEW_KEYS: usize = 1_024;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct KvEntry {
@@ -26,6 +26,11 @@ pub(super) struct KvEntry {
 }
 
 impl KvEntry {
+    /// Returns the bytes that count for it in a result.
+    pub fn weight(&self, key: &str) -> usize {
+        ENTRY_BYTES + key.len() + self.value.len()
+    }
+
     /// Returns this entry with the value, the flags and the lock that a write leaves.
     fn written_by(mut self, op: &KvOp) -> KvEntry {
         self.value = op.value.clone();
@@ -97,7 +102,7 @@ impl KvResults {
     }
 
     pub fn add(&mut self, key: &str, entry: KvEntry) -> Result<(), TooLarge> {
-        self.budget.spend(ENTRY_BYTES + key.len() + entry.value.len())?;
+        self.budget.spend(entry.weight(key))?;
         self.entries.push((key.to_owned(), entry));
         Ok(())
     }
@@ -107,20 +112,22 @@ impl KvResults {
     }
 }
 
-/// The keys that a transaction has changed, each with its entry before, in order.
-pub(super) type Undo = Vec<(String, Option<KvEntry>)>;
+/// A change of a transaction, with what it has replaced.
+pub(super) enum Undo {
+    Key(String, Option<KvEntry>),
+    /// Whole pages were removed from this table.
+    Pages(KvTable),
+}
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct KvTable {
-    pub entries: BTreeMap<String, KvEntry>,
+    pub entries: PagedMap<KvEntry>,
 }
 
 impl KvTable {
     /// Returns the entries whose keys begin with `prefix`.
     pub fn tree<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a String, &'a KvEntry)> {
-        self.entries
-            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
-            .take_while(move |(key, _)| key.starts_with(prefix))
+        self.entries.iter_from(prefix).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     /// Checks the condition of an operation, and adds what it reads to the results. It changes nothing.
@@ -155,7 +162,7 @@ impl KvTable {
         &mut self,
         index: Index,
         op: &KvOp,
-        undo: &mut Undo,
+        undo: &mut Vec<Undo>,
         results: &mut KvResults,
     ) -> Result<(), KvFailure> {
         self.inspect(op, results)?;
@@ -163,12 +170,17 @@ impl KvTable {
         match op.verb {
             Verb::Get | Verb::GetTree | Verb::CheckIndex | Verb::CheckSession | Verb::CheckNotExists => {}
             Verb::Delete | Verb::DeleteCas => {
-                undo.extend(self.entries.remove(&op.key).map(|old| (op.key.clone(), Some(old))));
+                undo.extend(self.entries.remove(&op.key).map(|old| Undo::Key(op.key.clone(), Some(old))));
             }
 
             Verb::DeleteTree => {
+                if self.tree(&op.key).nth(FEW_KEYS).is_some() {
+                    undo.push(Undo::Pages(self.clone()));
+                    self.entries.remove_pages(&op.key);
+                }
+
                 let keys: Vec<String> = self.tree(&op.key).map(|(key, _)| key.clone()).collect();
-                undo.extend(keys.into_iter().map(|key| (key.clone(), self.entries.remove(&key))));
+                undo.extend(keys.into_iter().map(|key| Undo::Key(key.clone(), self.entries.remove(&key))));
             }
 
             Verb::Set | Verb::Cas | Verb::Lock | Verb::Unlock => {
@@ -179,7 +191,7 @@ impl KvTable {
                 if old.as_ref() != Some(&entry) {
                     entry.modified = index;
                     self.entries.insert(op.key.clone(), entry.clone());
-                    undo.push((op.key.clone(), old));
+                    undo.push(Undo::Key(op.key.clone(), old));
                 }
                 results.add_without_value(&op.key, entry)?;
             }
@@ -189,10 +201,13 @@ impl KvTable {
     }
 
     /// Undoes the changes of a transaction, the last one first.
-    pub fn roll_back(&mut self, undo: Undo) {
-        for (key, old) in undo.into_iter().rev() {
-            self.entries.remove(&key);
-            self.entries.extend(old.map(|old| (key, old)));
+    pub fn roll_back(&mut self, undo: Vec<Undo>) {
+        for change in undo.into_iter().rev() {
+            match change {
+                Undo::Key(key, Some(old)) => self.entries.insert(key, old),
+                Undo::Key(key, None) => _ = self.entries.remove(&key),
+                Undo::Pages(old) => *self = old,
+            }
         }
     }
 }

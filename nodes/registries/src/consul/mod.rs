@@ -37,6 +37,7 @@ mod datacenters;
 mod dns;
 mod intentions;
 mod kv;
+mod paged_map;
 mod state;
 
 use std::collections::BTreeMap;
@@ -50,7 +51,7 @@ use grudge_nodes_protocols::swim::{Gossip, Health, Swim, SwimTimer};
 use grudge_nodes_raft::raft::{RaftMessage, RaftRecord};
 use serde::{Deserialize, Serialize};
 
-use self::api::SharedAnswer;
+use self::api::{LongLists, SharedAnswer};
 use self::catalog::{CatalogItem, CheckStatus, SERF_HEALTH};
 use self::datacenters::Datacenters;
 use self::state::{ConsulChange, ConsulCommand, ConsulState, Topic};
@@ -84,6 +85,7 @@ pub(crate) struct Consul {
     /// Set if DNS queries are answered from this node's state, without a read index.
     is_dns_stale: bool,
     shared_answer: Option<SharedAnswer>,
+    long_lists: LongLists,
     watchers: Watchers<Topic>,
     /// At the leader: the last renewal of each session. A new leader begins anew, so none ends early.
     renewed: BTreeMap<String, Time>,
@@ -222,6 +224,7 @@ impl Service for Consul {
             datacenters,
             is_dns_stale: io.config.switch("dns-stale")?,
             shared_answer: None,
+            long_lists: LongLists::default(),
             watchers: Watchers::new(),
             renewed: BTreeMap::new(),
             reported: BTreeMap::new(),
@@ -281,20 +284,24 @@ impl Service for Consul {
         }
 
         for (id, request) in &news.reads {
-            let response = self.answer(io, *id, request);
-            io.reply(*id, response);
+            if let Some(response) = self.answer(io, *id, request) {
+                io.reply(*id, response);
+            }
         }
+        self.continue_lists(io);
 
         self.wake_watchers(io.now, &news);
 
         // Every node times the lock delays, because any of them may lead before a delay is over.
         for change in news.changes {
-            if let ConsulChange::LockDelay(key, delay) = change {
-                self.lock_delays.insert(key, io.now.saturating_add(delay));
+            match change {
+                ConsulChange::LockDelay(key, delay) => _ = self.lock_delays.insert(key, io.now.saturating_add(delay)),
+                ConsulChange::ManyDeleted(old) => io.discard(Box::new(old)),
+                ConsulChange::Changed(_) => {}
             }
         }
 
-        self.raft.wake().min(self.watchers.wake())
+        self.raft.wake().min(self.watchers.wake()).min(self.long_lists.wake())
     }
 
     fn probes(&self, io: &Io<Self>) -> Vec<Probe> {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
+use grudge_nodes_core::replica::encoding::encode;
 use grudge_nodes_core::replica::replicated_log::Index;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +12,7 @@ use super::authority::Authority;
 use super::budget::Budget;
 use super::catalog::{Catalog, CatalogItem, CatalogNode, CheckStatus};
 use super::intentions::{IntentionChange, IntentionRefusal, Intentions};
-use super::kv::{KvFailure, KvOp, KvResults, KvTable, Verb};
+use super::kv::{KvEntry, KvFailure, KvOp, KvResults, KvTable, Undo, Verb};
 
 /// A part of the state for whose change a query can wait.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +32,8 @@ pub(super) enum Topic {
 /// An effect of a command on which the agent acts.
 pub(super) enum ConsulChange {
     Changed(Topic),
+    /// Too many keys to name were deleted. This is the table before, which takes long to free.
+    ManyDeleted(KvTable),
     /// The session that held this key has ended, and the key cannot be locked for so long.
     LockDelay(String, Duration),
 }
@@ -158,6 +162,13 @@ impl ConsulState {
         index.max(1)
     }
 
+    /// Encodes the state. The keys are encoded only when their parts are taken.
+    pub fn encode_lazily(&self) -> impl Iterator<Item = Bytes> + use<> {
+        let ConsulState { kv, sessions, catalog, kv_index, session_index, catalog_index, mesh: _ } = self;
+        let rest = encode(&(sessions, catalog, kv_index, session_index, catalog_index));
+        kv.entries.clone().into_encoded_parts().chain([rest])
+    }
+
     /// Returns true if the session's node exists, and none of its checks is missing or critical.
     fn is_healthy(&self, session: &ConsulSession) -> bool {
         let passes = |id: &String| {
@@ -213,20 +224,37 @@ impl Applying<'_> {
 
         // Sessions and watchers learn of the changes only now, when none can be undone any more. Each session lists its
         // locks, so that its end needs no scan of the store.
-        for (key, old) in undo {
-            let ConsulState { kv, sessions, .. } = &mut *self.state;
-            if let Some(old_holder) = old.and_then(|old| sessions.get_mut(&old.session?)) {
-                old_holder.locks.remove(&key);
+        for change in undo {
+            match change {
+                Undo::Key(key, old) => self.key_changed(key, old),
+                Undo::Pages(old) => self.many_deleted(old),
             }
-
-            if let Some(holder) = kv.entries.get(&key).and_then(|entry| sessions.get_mut(entry.session.as_ref()?)) {
-                holder.locks.insert(key.clone());
-            }
-
-            self.changed(Topic::Key(key));
         }
 
         Ok(results)
+    }
+
+    fn key_changed(&mut self, key: String, old: Option<KvEntry>) {
+        let ConsulState { kv, sessions, .. } = &mut *self.state;
+        if let Some(old_holder) = old.and_then(|old| sessions.get_mut(&old.session?)) {
+            old_holder.locks.remove(&key);
+        }
+
+        if let Some(holder) = kv.entries.get(&key).and_then(|entry| sessions.get_mut(entry.session.as_ref()?)) {
+            holder.locks.insert(key.clone());
+        }
+
+        self.changed(Topic::Key(key));
+    }
+
+    fn many_deleted(&mut self, old: KvTable) {
+        let ConsulState { kv, sessions, kv_index, .. } = &mut *self.state;
+        for (id, session) in sessions {
+            session.locks.retain(|key| kv.entries.get(key).is_some_and(|entry| entry.session.as_ref() == Some(id)));
+        }
+
+        *kv_index = self.index;
+        self.changes.push(ConsulChange::ManyDeleted(old));
     }
 
     /// Ends a session, and releases or deletes the keys that it holds.
@@ -235,11 +263,9 @@ impl Applying<'_> {
         self.changed(Topic::Sessions);
 
         for key in session.locks {
-            if session.deletes_keys {
-                self.state.kv.entries.remove(&key);
-            } else if let Some(entry) = self.state.kv.entries.get_mut(&key) {
-                entry.session = None;
-                entry.modified = self.index;
+            let entries = &mut self.state.kv.entries;
+            if let Some(entry) = entries.remove(&key).filter(|_| !session.deletes_keys) {
+                entries.insert(key.clone(), KvEntry { session: None, modified: self.index, ..entry });
             }
 
             // The holder may still be running. The delay gives it time to notice the loss before another takes over.

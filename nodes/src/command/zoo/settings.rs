@@ -260,3 +260,17 @@ fn is_built_in_provider(class: &str) -> bool {
         .and_then(|it| it.strip_suffix("AuthenticationProvider"));
     matches!(scheme, Some("SASL" | "Digest" | "IP" | "X509"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_with_a_time_to_live_need_extended_types() {
+        let mut settings = ServiceSettings::of_zookeeper();
+        assert!(!settings.service.allows_ttl);
+
+        assert!(settings.set("extendedTypesEnabled", "true").is_ok());
+        assert!(settings.service.allows_ttl);
+    }
+}

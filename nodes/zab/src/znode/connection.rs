@@ -51,6 +51,8 @@ pub(crate) struct ZkConnection {
     /// Requests that arrived after a sync or before the session was open: not yet forwarded.
     pub(crate) held: VecDeque<(i32, ClientOp)>,
     pub(super) caller: Caller,
+    /// See [`ClientOrigin::finishes_reads`](super::ClientOrigin::finishes_reads).
+    pub(super) finishes_reads: bool,
     /// The challenge of SASL that the client has to answer next.
     pub(super) challenge: Option<Challenge>,
 }
@@ -62,6 +64,7 @@ impl ZkConnection {
             queue: VecDeque::new(),
             held: VecDeque::new(),
             caller,
+            finishes_reads: false,
             challenge: None,
         }
     }

@@ -5,16 +5,14 @@ use grudge_nodes_core::replica::ClientId;
 
 use super::access::{Caller, Permission};
 use super::error::ErrorCode;
+use super::large::{LargeRead, Walk, collect_reads};
 use super::nodes::Znode;
-use super::op::{ChildrenAnswer, EventKind, LocalOp, OpResult, ReadOp, SetWatches, WatchKind, WatchReach, ZkReply};
+use super::op::{EventKind, LocalOp, OpResult, ReadOp, SetWatches, WatchKind, WatchReach, ZkReply};
 use super::path;
 use super::service::{ServiceEffect, ZkService};
 use super::session::SessionId;
 use super::tree::{self, Stat, Tree};
 use super::watch::WatchTarget;
-
-/// The most bytes of data and names in the answer to a multi-read.
-const MAX_MULTI_READ_BYTES: usize = 16 << 20;
 
 impl ZkService {
     /// Answers from the local state.
@@ -40,7 +38,9 @@ impl ZkService {
                 (zxid, found)
             }
             LocalOp::Ping => (zxid, Ok(OpResult::Done)),
-            LocalOp::MultiRead(reads) => (zxid, self.read_all(client, session, &reads)),
+            LocalOp::MultiRead(reads) => {
+                (zxid, collect_reads(reads.iter().map(|read| self.read(client, session, read))))
+            }
             LocalOp::AddWatch { path, reach } => {
                 let target = match reach {
                     WatchReach::Node => WatchTarget::Persistent,
@@ -60,26 +60,6 @@ impl ZkService {
         if self.watches.is_armed(client, path, kind) { Ok(OpResult::Done) } else { Err(ErrorCode::NoWatcher) }
     }
 
-    fn read_all(&mut self, client: ClientId, session: SessionId, reads: &[ReadOp]) -> Result<OpResult, ErrorCode> {
-        let mut results = Vec::new();
-        let mut bytes = 0;
-
-        for read in reads {
-            let result = self.read(client, session, read);
-            bytes += match &result {
-                Ok(OpResult::Data(data, _)) => data.as_ref().map_or(0, Bytes::len),
-                Ok(OpResult::Names(names)) => names.iter().map(|name| size_of::<String>() + name.len()).sum(),
-                _ => 0,
-            };
-
-            if bytes > MAX_MULTI_READ_BYTES {
-                return Err(ErrorCode::BadArguments);
-            }
-            results.push(result);
-        }
-        Ok(OpResult::MultiRead(results))
-    }
-
     /// Returns a node's data and stat. Until the first change of members, no transaction has listed them.
     fn contents(&self, path: &str, node: &Znode) -> (Option<Bytes>, Stat) {
         match &self.founders {
@@ -92,7 +72,16 @@ impl ZkService {
 
     fn read(&mut self, client: ClientId, session: SessionId, read: &ReadOp) -> Result<OpResult, ErrorCode> {
         let tree = &self.state.tree;
-        let caller = &self.connections[&client].caller;
+        let connection = &self.connections[&client];
+        let caller = &connection.caller;
+
+        let begin = |walk: Walk| {
+            if connection.finishes_reads && walk.is_large(tree) {
+                OpResult::Unfinished(Box::new(LargeRead { walk, tree: tree.clone() }))
+            } else {
+                walk.result(tree)
+            }
+        };
 
         match read {
             // As in ZooKeeper 3.8.0, this needs no permission.
@@ -116,15 +105,10 @@ impl ZkService {
 
             ReadOp::GetChildren { path, watch, answer } => {
                 readable(tree, caller, path)?;
-                let (names, stat) = tree.children(or_root(path)).ok_or(ErrorCode::NoNode)?;
                 if *watch {
                     self.watches.arm(client, path, WatchTarget::Children);
                 }
-
-                Ok(match answer {
-                    ChildrenAnswer::Names => OpResult::Names(names),
-                    ChildrenAnswer::NamesAndStat => OpResult::NamesAndStat(names, stat),
-                })
+                Ok(begin(Walk::Children(or_root(path).to_owned(), *answer)))
             }
 
             ReadOp::GetAcl { path } => {
@@ -132,15 +116,11 @@ impl ZkService {
                 Ok(OpResult::Acl(caller.view(acl)?, stat))
             }
 
-            ReadOp::GetEphemerals { prefix } => {
-                let paths = tree.ephemerals(session).filter(|path| path.starts_with(prefix.as_str()));
-                Ok(OpResult::Names(paths.map(str::to_owned).collect()))
-            }
+            ReadOp::GetEphemerals { prefix } => Ok(begin(Walk::Ephemerals { owner: session, prefix: prefix.clone() })),
 
             ReadOp::CountDescendants { path } => {
                 readable(tree, caller, path)?;
-                let count = tree.descendants(or_root(path)).ok_or(ErrorCode::NoNode)?;
-                Ok(OpResult::Count(i32::try_from(count).unwrap_or(i32::MAX)))
+                Ok(begin(Walk::Descendants(or_root(path).to_owned())))
             }
         }
     }

@@ -28,6 +28,7 @@ mod audit;
 mod authentication;
 mod connection;
 mod error;
+mod large;
 mod leader;
 mod local;
 mod nodes;

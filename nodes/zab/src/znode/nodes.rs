@@ -134,6 +134,13 @@ impl Znodes {
             .map(|((owner, path), ())| (*owner, &**path))
     }
 
+    /// Returns true if a session owns a descendant of this node.
+    pub(super) fn owns_below(&self, session: SessionId, path: &str) -> bool {
+        let prefix = path::join(path, "");
+        let next = entries_from(&self.ephemerals, Bound::Included(&(session, prefix.as_str().into()))).next();
+        next.is_some_and(|((owner, path), ())| *owner == session && path.starts_with(&prefix))
+    }
+
     pub(super) fn ephemeral_count(&self) -> usize {
         self.ephemerals.len()
     }

@@ -372,6 +372,8 @@ pub struct ClientOrigin {
     pub subject: Option<String>,
     /// True if it accepts a server in read-only mode.
     pub accepts_read_only: bool,
+    /// True if its front end performs large reads, on another thread.
+    pub finishes_reads: bool,
 }
 
 /// The first request on a connection: opens or resumes a session.
@@ -463,6 +465,8 @@ pub enum OpResult {
     MultiFailed(Vec<Option<ErrorCode>>),
     /// The result of each read of a multi-read.
     MultiRead(Vec<Result<OpResult, ErrorCode>>),
+    /// A large read, which is left to a front end that [has asked for that](ClientOrigin::finishes_reads).
+    Unfinished(Box<super::large::LargeRead>),
     /// A persistent watch is armed.
     WatchAdded,
     /// The server's next token of SASL.

@@ -1,6 +1,6 @@
 //! A server: the service and the broadcast joined.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use grudge_nodes_core::replica::audit::{Audit, StepOutputs};
@@ -92,6 +92,8 @@ pub struct ZkReplica {
     snapshots: Snapshots<ZkState, zab::ZabMessage>,
     /// What has come for the service while it ends a large session. The broadcast goes on meanwhile.
     held: VecDeque<Held>,
+    /// The clients that may have a request there, which their later ones must not overtake.
+    held_clients: BTreeSet<ClientId>,
     /// Empty between steps; kept for their capacity.
     zab_effects: Vec<zab::ZabEffect>,
     service_effects: Vec<ServiceEffect>,
@@ -155,7 +157,13 @@ impl ZkReplica {
     }
 
     fn on_request(&mut self, now: Time, client: ClientId, request: ZkRequest, out: &mut Vec<ServiceEffect>) {
-        if self.service.is_ending_session() {
+        if self.held.is_empty() && !self.held_clients.is_empty() {
+            self.held_clients.clear();
+        }
+
+        let is_behind_held = self.service.is_ending_session() && self.held_clients.contains(&client);
+        if is_behind_held || self.service.is_affected_by_ending(&request) {
+            self.held_clients.insert(client);
             return self.held.push_back(Held::Request(client, request));
         }
 
@@ -390,6 +398,7 @@ impl Replica for ZkReplica {
             service: ZkService::new(config, now),
             snapshots,
             held: VecDeque::new(),
+            held_clients: BTreeSet::new(),
             zab_effects: Vec::new(),
             service_effects: Vec::new(),
         }

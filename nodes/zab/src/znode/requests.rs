@@ -50,7 +50,8 @@ impl ZkService {
             return self.close(client, out);
         }
 
-        self.connections.insert(client, ZkConnection::new(caller));
+        self.connections
+            .insert(client, ZkConnection { finishes_reads: origin.finishes_reads, ..ZkConnection::new(caller) });
         if let ServerRole::Looking { .. } = self.role {
             return self.open_read_only(client, connect, out);
         }

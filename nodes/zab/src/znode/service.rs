@@ -28,7 +28,7 @@ use rand_chacha::ChaCha8Rng;
 use super::access::Permission;
 use super::connection::ZkConnection;
 use super::leader::{LeaderRequest, LeaderState, RequestingServer, Writer};
-use super::op::{ClientOrigin, OpResult, Reconfig, WriteOp, ZkReply, ZkRequest};
+use super::op::{ClientOp, ClientOrigin, LocalOp, OpResult, ReadOp, Reconfig, WriteOp, ZkReply, ZkRequest};
 use super::reconfig;
 use super::replica::ZkConfig;
 use super::session::SessionId;
@@ -39,7 +39,7 @@ use crate::zab::{self, FollowerLink, Zab};
 /// The size of a log that is replaced, however few transactions it has; more if the state is large.
 const LARGE_LOG: usize = 16 << 20;
 /// The most nodes that one step deletes at the end of a session.
-pub(super) const EPHEMERALS_PER_STEP: usize = 2_000;
+pub(super) const EPHEMERALS_PER_STEP: usize = 500;
 
 /// The end of a session that is applied in pieces.
 #[derive(Debug)]
@@ -340,9 +340,36 @@ impl ZkService {
         self.state.tree.ephemerals(session).nth(EPHEMERALS_PER_STEP).is_some()
     }
 
-    /// Returns true while the end of a session is applied in pieces. Nothing else may reach the service meanwhile.
+    /// Returns true while the end of a session is applied in pieces. Meanwhile, only requests that
+    /// [it does not affect](ZkService::is_affected_by_ending) may reach the service.
     pub(crate) fn is_ending_session(&self) -> bool {
         self.ending.is_some()
+    }
+
+    /// Returns true if a session is ending, unless the request has the same answer before and after that.
+    pub(crate) fn is_affected_by_ending(&self, request: &ZkRequest) -> bool {
+        let Some(EndingSession { zxid, txn }) = &self.ending else { return false };
+        let nodes = &self.state.tree.nodes;
+
+        match request {
+            ZkRequest::Status | ZkRequest::Op { op: ClientOp::Local(LocalOp::Ping), .. } => false,
+
+            ZkRequest::Op {
+                op:
+                    ClientOp::Local(LocalOp::Read(
+                        ReadOp::Exists { path, .. }
+                        | ReadOp::GetData { path, .. }
+                        | ReadOp::GetChildren { path, .. }
+                        | ReadOp::GetAcl { path },
+                    )),
+                ..
+            } => nodes.get(path).is_none_or(|node| {
+                let has_lost_children = node.pzxid == *zxid;
+                has_lost_children || node.lifetime.owner() == Some(txn.session) || nodes.owns_below(txn.session, path)
+            }),
+
+            _ => true,
+        }
     }
 
     /// Deletes the next nodes of the session that is ending.

@@ -6,8 +6,10 @@ use grudge_nodes_core::replica::Time;
 use grudge_nodes_core::storage::snapshot::SnapshotState;
 
 use super::connection::ConnectionPhase;
+use super::large::FEW_NODES;
 use super::service::{ServerRole, ZkService};
 use super::session::SessionId;
+use super::txn::ZkState;
 use crate::zab::{Members, Zab, Zxid};
 
 /// The role of a server, as `srvr` reports it.
@@ -93,6 +95,23 @@ pub enum Details {
         /// The digest.
         digest: u64,
     },
+    /// A copy of a large state, from which the front end collects the answer on another thread.
+    Unfinished(ZkState),
+}
+
+impl ZkState {
+    /// Collects the details of a topic. The replicated state has no watches.
+    pub(crate) fn details(&self, topic: Topic) -> Details {
+        match topic {
+            Topic::Digest => Details::Digest { zxid: self.zxid, digest: self.digest() },
+            Topic::Watches => Details::Paths(BTreeMap::new()),
+
+            Topic::Sessions => {
+                let owned = |session| self.tree.ephemerals(session).map(str::to_owned).collect();
+                Details::Paths(self.sessions.keys().map(|session| (*session, owned(*session))).collect())
+            }
+        }
+    }
 }
 
 impl ZkService {
@@ -138,14 +157,11 @@ impl ZkService {
     }
 
     pub(super) fn details(&self, topic: Topic) -> Details {
-        let state = &self.state;
         match topic {
-            Topic::Digest => Details::Digest { zxid: state.zxid, digest: state.digest() },
-
-            Topic::Sessions => {
-                let owned = |session| state.tree.ephemerals(session).map(str::to_owned).collect();
-                Details::Paths(state.sessions.keys().map(|session| (*session, owned(*session))).collect())
+            Topic::Digest | Topic::Sessions if self.state.tree.len() > FEW_NODES => {
+                Details::Unfinished(self.state.clone())
             }
+            Topic::Digest | Topic::Sessions => self.state.details(topic),
 
             Topic::Watches => {
                 let watched = self.connections.iter().filter_map(|(client, connection)| match connection.phase {

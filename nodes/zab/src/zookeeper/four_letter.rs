@@ -10,7 +10,7 @@ use grudge_nodes_core::runtime::driver::Stopped;
 use grudge_nodes_core::storage::wal::{self, DiskUse};
 use nix::sys::resource::{Resource, getrlimit};
 
-use super::server::ServerContext;
+use super::server::{ServerContext, beside};
 use super::traffic::{ConnectionRecord, Counts};
 use crate::zab::MemberRole;
 use crate::znode::{Details, ServerMode, ServerStatus, SessionId, Topic, ZkReply, ZkRequest};
@@ -125,13 +125,17 @@ pub(super) async fn answer(command: FourLetterCommand, server: &ServerContext) -
             format!("datadir_size: {snapshots}\nlogdir_size: {segments}\n")
         }
 
-        Command::Dump => dump(&paths(server, Topic::Sessions).await?, &traffic.connections()),
+        Command::Dump => {
+            let ephemerals = paths(server, Topic::Sessions).await?;
+            let connections = traffic.connections();
+            beside(move || dump(&ephemerals, &connections)).await?
+        }
         Command::Wchs => watch_summary(&paths(server, Topic::Watches).await?),
         Command::Wchc => indented(&paths(server, Topic::Watches).await?, "") + "\n",
         Command::Wchp => indented(&by_path(&paths(server, Topic::Watches).await?), "") + "\n",
         Command::Hash => match details(server, Topic::Digest).await? {
             Details::Digest { zxid, digest } => format!("{zxid:x}: {digest}\n"),
-            Details::Paths(_) => String::new(),
+            Details::Paths(_) | Details::Unfinished(_) => String::new(),
         },
     })
 }
@@ -140,7 +144,10 @@ type PathsBySession = BTreeMap<SessionId, Vec<String>>;
 
 async fn details(server: &ServerContext, topic: Topic) -> Result<Details, Stopped> {
     let ZkReply::Details(details) = server.handle.ask(ZkRequest::Details(topic)).await? else { return Err(Stopped) };
-    Ok(*details)
+    match *details {
+        Details::Unfinished(state) => beside(move || state.details(topic)).await,
+        finished => Ok(finished),
+    }
 }
 
 async fn paths(server: &ServerContext, topic: Topic) -> Result<PathsBySession, Stopped> {

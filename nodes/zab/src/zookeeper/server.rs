@@ -202,3 +202,8 @@ pub(super) async fn read_body(input: &mut Input, length: i32) -> Result<Vec<u8>,
     input.read_exact(&mut frame).await?;
     Ok(frame)
 }
+
+/// Does long work on another thread, so that the replica goes on meanwhile.
+pub(super) async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Stopped> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| Stopped)
+}

@@ -1,17 +1,19 @@
 //! Carries the requests and replies of one session between its socket and the replica, and slows a client down that
 //! sends faster than it is answered.
 
+use std::collections::VecDeque;
+use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use futures::FutureExt;
 use grudge_nodes_core::runtime::driver::{Replies, Requests};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use super::server::{ConnectionError, Input, Output, ServerContext, Stream, read_body};
-use super::traffic::{Entry, Outstanding, SessionRecord};
+use super::server::{ConnectionError, Input, Output, ServerContext, Stream, beside, read_body};
+use super::traffic::{Entry, Outstanding, SessionRecord, lock};
 use super::wire::{ReadOnlyField, decode_connect, decode_request, encode_reply};
 use crate::znode::{ClientOp, ClientOrigin, LocalOp, NodeOp, ReadOp, WriteOp, ZkReplica, ZkReply, ZkRequest};
 
@@ -40,7 +42,8 @@ pub(super) async fn serve(
 ) -> Result<(), ConnectionError> {
     let (connect, field) = decode_connect(first)?;
     let address = Some(entry.record().from.ip());
-    let origin = ClientOrigin { address, subject, accepts_read_only: field == ReadOnlyField::Set };
+    let origin =
+        ClientOrigin { address, subject, accepts_read_only: field == ReadOnlyField::Set, finishes_reads: true };
 
     let mut replica_session = shared.handle.connect().await?;
     let requests = &replica_session.requests;
@@ -48,11 +51,11 @@ pub(super) async fn serve(
 
     let room = Semaphore::new(MAX_OUTSTANDING as usize);
     // Answers come in the order of the requests, and each releases the permit of its own.
-    let (unanswered_in, mut unanswered) = mpsc::unbounded_channel();
+    let unanswered = Mutex::default();
 
     let end = tokio::select! {
-        end = read(&mut input, requests, &room, &unanswered_in, entry, shared) => end,
-        end = write(&mut output, &mut replica_session.replies, &mut unanswered, field, entry) => end,
+        end = read(&mut input, requests, &room, &unanswered, entry, shared) => end,
+        end = write(&mut output, &mut replica_session.replies, &unanswered, field, entry) => end,
     };
 
     requests.send(ZkRequest::Disconnected).await?;
@@ -71,7 +74,7 @@ async fn read<'a>(
     input: &mut Input,
     requests: &Requests<ZkReplica>,
     room: &'a Semaphore,
-    unanswered: &mpsc::UnboundedSender<Unanswered<'a>>,
+    unanswered: &Mutex<VecDeque<Unanswered<'a>>>,
     entry: &Entry<'_>,
     shared: &'a ServerContext,
 ) -> Result<(), ConnectionError> {
@@ -93,7 +96,7 @@ async fn read<'a>(
         entry.record().queued += 1;
 
         let request = Unanswered { operation: name(&op), since: Instant::now(), _permit, _outstanding };
-        unanswered.send(request).expect("the receiver lives as long as the session");
+        lock(unanswered).push_back(request);
         requests.send(ZkRequest::Op { xid, op }).await?;
     }
 }
@@ -144,7 +147,7 @@ fn name(op: &ClientOp) -> &'static str {
 async fn write(
     output: &mut Output,
     replies: &mut Replies<ZkReplica>,
-    unanswered: &mut mpsc::UnboundedReceiver<Unanswered<'_>>,
+    unanswered: &Mutex<VecDeque<Unanswered<'_>>>,
     field: ReadOnlyField,
     entry: &Entry<'_>,
 ) -> Result<(), ConnectionError> {
@@ -158,14 +161,9 @@ async fn write(
             }
         };
 
-        // There is no frame if the replica has stopped, or closes the connection.
-        let Some(frame) = next.as_ref().and_then(|reply| encode_reply(reply, field)) else {
-            return Ok(output.shutdown().await?);
-        };
-
         match next {
             Some(ZkReply::Answer { xid, zxid, .. }) => {
-                unanswered.try_recv().into_iter().for_each(|request| note_answer(entry, &request, xid, zxid));
+                lock(unanswered).pop_front().into_iter().for_each(|request| note_answer(entry, &request, xid, zxid));
             }
             Some(
                 ZkReply::Connected { session: id, timeout_ms, .. }
@@ -178,6 +176,16 @@ async fn write(
             }
             _ => {}
         }
+
+        let frame = match next {
+            Some(ZkReply::Answer { xid, zxid, result: Ok(result) }) if result.is_unfinished() => {
+                beside(move || encode_reply(&ZkReply::Answer { xid, zxid, result: result.finish() }, field)).await?
+            }
+            _ => next.as_ref().and_then(|reply| encode_reply(reply, field)),
+        };
+
+        // There is no frame if the replica has stopped, or closes the connection.
+        let Some(frame) = frame else { return Ok(output.shutdown().await?) };
 
         entry.count(|counts| counts.sent += 1);
         output.write_all(&frame).await?;

@@ -360,6 +360,7 @@ fn encode_result(writer: &mut JuteWriter, answer: &OpResult) {
         OpResult::PathAndStat(path, stat) => encode_stat(writer.string(path), stat),
         OpResult::Stat(stat) => encode_stat(writer, stat),
         OpResult::Data(data, stat) => encode_stat(writer.buffer(data.as_deref()), stat),
+        OpResult::Unfinished(read) => encode_result(writer, &read.result()),
         OpResult::Names(names) => encode_names(writer, names),
         OpResult::NamesAndStat(names, stat) => {
             encode_names(writer, names);
@@ -423,7 +424,7 @@ fn multi_code(answer: &OpResult) -> i32 {
         OpResult::Deleted => code::DELETE,
         OpResult::Checked => code::CHECK,
         OpResult::Data(..) => code::GET_DATA,
-        OpResult::Names(_) => code::GET_CHILDREN,
+        OpResult::Names(_) | OpResult::Unfinished(_) => code::GET_CHILDREN,
         _ => code::SET_DATA,
     }
 }

@@ -20,6 +20,9 @@ pub(crate) trait FileSystem: Debug + Send + Sync {
     fn sync_directory(&self, dir: &Path) -> io::Result<()>;
     /// Starts work in the background.
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<Box<dyn Job>>;
+
+    /// Frees a large value, so that no write waits for that.
+    fn discard(&self, _garbage: crate::replica::Garbage) {}
 }
 
 /// An open file. Its contents and its length are durable after [`WritableFile::sync`].
@@ -69,7 +72,16 @@ impl FileSystem for RealFiles {
     }
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<Box<dyn Job>> {
+        let work = || {
+            crate::storage::background::lower_priority();
+            work();
+        };
         Ok(Box::new(std::thread::Builder::new().name("snapshot".to_owned()).spawn(work)?))
+    }
+
+    fn discard(&self, garbage: crate::replica::Garbage) {
+        // Without a thread, it is freed here.
+        let _ = self.spawn(Box::new(move || drop(garbage)));
     }
 }
 

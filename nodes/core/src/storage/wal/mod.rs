@@ -192,6 +192,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
 
         let is_writing = || self.writer.as_ref().is_some_and(|writer| !writer.is_finished());
         if self.active.is_empty() || is_writing() {
+            checkpoint.pieces.into_iter().for_each(|pieces| self.dir.files.discard(Box::new(pieces)));
             return Ok(());
         }
 

@@ -64,16 +64,20 @@ fn write_frames<T: Serialize>(dir: &Directory, position: u64, checkpoint: &Check
 
     for frame in records.chain(pieces).chain([end]) {
         frame::write(&mut bytes, written, 0, &frame)?;
-        if bytes.len() >= WRITE_BYTES {
-            file.write_all_at(&bytes, written).map_err(write_error(path))?;
-            written += bytes.len() as u64;
-            bytes.clear();
+        if bytes.len() < WRITE_BYTES {
+            continue;
         }
 
-        if written >= synced + SYNC_BYTES {
-            file.sync().map_err(write_error(path))?;
-            synced = written;
+        for part in bytes.chunks(SYNC_BYTES as usize) {
+            file.write_all_at(part, written).map_err(write_error(path))?;
+            written += part.len() as u64;
+
+            if written >= synced + SYNC_BYTES {
+                file.sync().map_err(write_error(path))?;
+                synced = written;
+            }
         }
+        bytes.clear();
     }
 
     file.write_all_at(&bytes, written).and_then(|()| file.sync()).map_err(write_error(path))

@@ -3,11 +3,12 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use grudge_nodes_core::replica::request_id::RequestId;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
-use serde_json::{Value, json};
+use serde::{Serialize, Serializer};
+use serde_json::Value;
 
 use super::body::Fields;
-use super::response::{refused, transacted};
-use super::{Refusable, respond};
+use super::response::refused;
+use super::{Refusable, is_pretty, respond_with};
 use crate::consul::Consul;
 use crate::consul::budget::Budget;
 use crate::consul::kv::{KvEntry, KvOp, KvResults, KvTable, Verb};
@@ -15,8 +16,6 @@ use crate::consul::state::{ConsulCommand, Refusal};
 
 const MAX_KEY_BYTES: usize = 1024;
 const MAX_OPERATIONS: usize = 128;
-/// The bytes that count for a name in a list beside its text.
-const NAME_BYTES: usize = 32;
 
 /// Refuses an operation whose key is empty or too long.
 fn checked(op: KvOp) -> Refusable<KvOp> {
@@ -144,7 +143,7 @@ pub(super) fn read_transaction(table: &KvTable, request: &HttpRequest) -> Refusa
         inspected.map_err(|failure| refused(Refusal::Operation { op_index, key: op.key, failure }))?;
     }
 
-    Ok(respond(request, &transacted(&results)))
+    Ok(transacted(is_pretty(request), &results))
 }
 
 pub(super) fn read_key(table: &KvTable, key: &str, request: &HttpRequest) -> Refusable<HttpResponse> {
@@ -156,52 +155,64 @@ pub(super) fn read_key(table: &KvTable, key: &str, request: &HttpRequest) -> Ref
     Ok(if request.param("raw").is_some() {
         HttpResponse::ok(entry.value.clone())
     } else {
-        respond(request, &Value::from([render(key, entry)]))
+        respond_with(is_pretty(request), &[Document::of(key, entry)], text_bytes(key, entry))
     })
 }
 
-/// Lists the names of the keys with a prefix. Each is cut after the first separator behind the prefix, like a folder.
-fn names(table: &KvTable, prefix: &str, separator: Option<&str>) -> Refusable<Vec<Value>> {
-    let mut budget = Budget::FULL;
-    let mut names: Vec<Value> = Vec::new();
-    for (key, _) in table.tree(prefix) {
-        let rest = &key[prefix.len()..];
-        let end = separator.and_then(|separator| Some(prefix.len() + rest.find(separator)? + separator.len()));
-        let name = &key[..end.unwrap_or(key.len())];
+/// Returns the response to a transaction that has succeeded.
+pub(super) fn transacted(is_pretty: bool, KvResults { entries, .. }: &KvResults) -> HttpResponse {
+    #[derive(Serialize)]
+    enum Item<'a> {
+        #[serde(rename = "KV")]
+        Kv(Document<'a>),
+    }
 
-        // The keys are sorted, so those of one folder are adjacent.
-        if names.last().is_none_or(|last| last != name) {
-            budget.spend(NAME_BYTES + name.len())?;
-            names.push(name.into());
+    #[derive(Serialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Body<'a> {
+        errors: (),
+        results: Vec<Item<'a>>,
+    }
+
+    let results = entries.iter().map(|(key, entry)| Item::Kv(Document::of(key, entry))).collect();
+    let bytes = entries.iter().map(|(key, entry)| text_bytes(key, entry)).sum();
+    respond_with(is_pretty, &Body { errors: (), results }, bytes)
+}
+
+/// Estimates the length of an entry as JSON, in which its value is Base64.
+fn text_bytes(key: &str, entry: &KvEntry) -> usize {
+    entry.weight(key) + entry.value.len() / 3
+}
+
+/// An entry as a response has it. It borrows from the store, since a list may have very many.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Document<'a> {
+    create_index: u64,
+    flags: u64,
+    key: &'a str,
+    lock_index: u64,
+    modify_index: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<&'a str>,
+    #[serde(serialize_with = "base64_or_null")]
+    value: &'a [u8],
+}
+
+impl<'a> Document<'a> {
+    pub fn of(key: &'a str, entry: &'a KvEntry) -> Document<'a> {
+        Document {
+            create_index: entry.created,
+            flags: entry.flags,
+            key,
+            lock_index: entry.lock_index,
+            modify_index: entry.modified,
+            session: entry.session.as_deref(),
+            value: &entry.value,
         }
     }
-
-    Ok(names)
 }
 
-/// Lists the entries with a prefix, or with `?keys` only their names.
-pub(super) fn read_tree(table: &KvTable, prefix: &str, request: &HttpRequest) -> Refusable<Value> {
-    let found = if request.param("keys").is_some() {
-        names(table, prefix, request.param("separator").filter(|separator| !separator.is_empty()))?
-    } else {
-        let mut results = KvResults::within(Budget::FULL);
-        table.tree(prefix).try_for_each(|(key, entry)| results.add(key, entry.clone()))?;
-        results.entries.iter().map(|(key, entry)| render(key, entry)).collect()
-    };
-
-    if found.is_empty() { Err(HttpResponse::text(404, "")) } else { Ok(found.into()) }
-}
-
-pub(super) fn render(key: &str, entry: &KvEntry) -> Value {
-    let mut document = json!({
-        "Key": key, "Flags": entry.flags, "LockIndex": entry.lock_index,
-        "CreateIndex": entry.created, "ModifyIndex": entry.modified,
-    });
-
-    // The macro would copy the value.
-    document["Value"] = (!entry.value.is_empty()).then(|| BASE64_STANDARD.encode(&entry.value)).into();
-    if let Some(session) = &entry.session {
-        document["Session"] = json!(session);
-    }
-    document
+fn base64_or_null<S: Serializer>(value: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    (!value.is_empty()).then(|| BASE64_STANDARD.encode(value)).serialize(serializer)
 }

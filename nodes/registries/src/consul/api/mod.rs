@@ -13,6 +13,7 @@ mod parameters;
 mod query;
 mod response;
 mod session;
+mod tree;
 
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::replicated_log::ReplicatedLog;
@@ -25,6 +26,7 @@ use serde_json::Value;
 use self::body::Fields;
 pub(super) use self::check::probe;
 pub(super) use self::query::SharedAnswer;
+pub(super) use self::tree::LongLists;
 use super::datacenters::Datacenter;
 use super::state::ConsulCommand;
 use super::{Consul, budget, node_name};
@@ -35,11 +37,21 @@ type Refusable<T> = Result<T, HttpResponse>;
 
 /// Returns the response to a read.
 fn respond(request: &HttpRequest, body: &Value) -> HttpResponse {
+    respond_with(is_pretty(request), body, budget::weight(body))
+}
+
+fn is_pretty(request: &HttpRequest) -> bool {
+    request.param("pretty").is_some()
+}
+
+/// Returns a response with a body of JSON that has about so many bytes.
+fn respond_with(is_pretty: bool, body: &impl serde::Serialize, bytes: usize) -> HttpResponse {
     // A buffer that grows would copy a large response several times, while heartbeats wait.
-    let mut text = Vec::with_capacity(budget::weight(body));
-    let written = match request.param("pretty") {
-        Some(_) => serde_json::to_writer_pretty(&mut text, body).map(|()| text.push(b'\n')),
-        None => serde_json::to_writer(&mut text, body),
+    let mut text = Vec::with_capacity(bytes);
+    let written = if is_pretty {
+        serde_json::to_writer_pretty(&mut text, body).map(|()| text.push(b'\n'))
+    } else {
+        serde_json::to_writer(&mut text, body)
     };
     written.expect("a vector takes all bytes");
 

@@ -10,6 +10,7 @@ use grudge_nodes_core::service::dns::DnsQuestion;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 use super::listing::Listing;
+use super::tree::TreeList;
 use super::{Refusable, body, connect, intentions, kv, respond, session};
 use crate::consul::authority::Day;
 use crate::consul::state::{ConsulChange, Topic};
@@ -35,12 +36,9 @@ fn selection(request: &HttpRequest) -> impl Iterator<Item = &(String, String)> {
     request.query.iter().filter(|(name, _)| !matches!(name.as_str(), "index" | "wait" | "token"))
 }
 
-impl SharedAnswer {
-    fn answers(&self, request: &HttpRequest, index: Index) -> bool {
-        self.index == index
-            && self.request.route() == request.route()
-            && selection(&self.request).eq(selection(request))
-    }
+/// Returns true if two reads have the same response in any state.
+pub(super) fn is_same_read(one: &HttpRequest, other: &HttpRequest) -> bool {
+    one.route() == other.route() && selection(one).eq(selection(other)) && one.body == other.body
 }
 
 /// Returns the part of the state that a read depends on.
@@ -113,23 +111,29 @@ impl Consul {
         self.watchers.add(io, id, request, vec![topic], wait).map(|()| None)
     }
 
-    /// Answers a read from this node's state.
+    /// Answers a read from this node's state. A long list gets its response later.
     pub(in crate::consul) fn answer(
         &mut self,
         io: &mut Io<Self>,
         id: RequestId,
         request: &HttpRequest,
-    ) -> HttpResponse {
+    ) -> Option<HttpResponse> {
         if request.route().1 == ["grudge", "dns"] {
-            return DnsQuestion::of(request)
-                .map_or_else(|refusal| refusal, |question| self.look_up(io, &question).into());
+            let question = DnsQuestion::of(request);
+            return Some(question.map_or_else(|refusal| refusal, |question| self.look_up(io, &question).into()));
         }
 
         let topic = topic(request);
         let index = self.index(io, &topic);
-        let response = match self.shared_answer.as_ref().filter(|shared| shared.answers(request, index)) {
-            Some(shared) => shared.response.clone(),
-            None => self.render(io, id, request, &topic).unwrap_or_else(|refusal| refusal),
+        let shared = self
+            .shared_answer
+            .as_ref()
+            .filter(|shared| shared.index == index && is_same_read(&shared.request, request));
+
+        let response = match (shared, &topic) {
+            (Some(shared), _) => shared.response.clone(),
+            (None, Topic::Prefix(prefix)) if request.route().1[1] == "kv" => self.list(io, id, request, prefix)?,
+            (None, _) => self.render(io, id, request, &topic).unwrap_or_else(|refusal| refusal),
         };
 
         // A leaf depends on the agent that asks.
@@ -137,6 +141,29 @@ impl Consul {
             self.shared_answer = Some(SharedAnswer { request: request.clone(), index, response: response.clone() });
         }
 
+        Some(self.with_headers(io, request, index, response))
+    }
+
+    /// Returns the list of a prefix if it is short, and otherwise queues it.
+    fn list(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest, prefix: &str) -> Option<HttpResponse> {
+        if self.long_lists.join(io, id, request) {
+            return None;
+        }
+
+        let response = TreeList::of(prefix).advance(&self.raft.state.kv, request).unwrap_or_else(Some);
+        if response.is_none() {
+            self.long_lists.add(io, id, request, prefix);
+        }
+        response
+    }
+
+    pub(super) fn with_headers(
+        &self,
+        io: &Io<Self>,
+        request: &HttpRequest,
+        index: Index,
+        response: HttpResponse,
+    ) -> HttpResponse {
         // Clients bound the age of stale data by this. Any other read is as recent as the leader.
         let age = if is_stale(request) { self.raft.log.since_leader(io.now) } else { Duration::ZERO };
         response
@@ -152,7 +179,6 @@ impl Consul {
         let body = match (topic, &path[1..]) {
             (_, ["txn"]) => return kv::read_transaction(&state.kv, request),
             (Topic::Key(key), _) => return kv::read_key(&state.kv, key, request),
-            (Topic::Prefix(prefix), _) => kv::read_tree(&state.kv, prefix, request)?,
             (Topic::Sessions, _) => session::read(state, request)?,
             (Topic::Catalog | Topic::Service(_), path) => {
                 Listing::new(&state.catalog, &node_name(io.me), request)?.read(path)?
@@ -176,7 +202,7 @@ impl Consul {
         // In the default mode the leader trusts that it still leads, which saves a round trip and may be wrong for a
         // short time.
         if stale || falls_back || (!consistent && self.raft.is_established()) {
-            return Ok(Some(self.answer(io, id, request)));
+            return Ok(self.answer(io, id, request));
         }
 
         // Only a single key is read at the leader: a list would make a message that grows with the state, and one
@@ -206,8 +232,8 @@ impl Consul {
 
     /// Ends the waits of the blocking queries whose part of the state may have changed.
     pub(in crate::consul) fn wake_watchers(&mut self, now: Time, news: &LogNews<ConsulChange>) {
-        // After a snapshot, anything may have changed.
-        if news.restored {
+        // After a snapshot, anything may have changed. As in Consul, a query may return although nothing has.
+        if news.restored || news.changes.iter().any(|change| matches!(change, ConsulChange::ManyDeleted(_))) {
             self.watchers.notify_all(now);
         }
 

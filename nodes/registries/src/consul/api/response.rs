@@ -3,13 +3,13 @@
 use grudge_nodes_core::replica::replicated_log::Index;
 use grudge_nodes_core::service::HttpResponse;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::kv::render;
+use super::kv::transacted;
 use crate::consul::intentions::IntentionRefusal;
-use crate::consul::kv::{KvFailure, KvResults};
+use crate::consul::kv::KvFailure;
 use crate::consul::state::{Applying, ConsulChange, ConsulCommand, ConsulState, Outcome, Refusal};
-use crate::replicated::StateMachine;
+use crate::replicated::{EncodedParts, StateMachine};
 
 impl StateMachine for ConsulState {
     type Command = ConsulCommand;
@@ -18,6 +18,10 @@ impl StateMachine for ConsulState {
 
     fn apply(&mut self, index: Index, command: ConsulCommand, changes: &mut Vec<ConsulChange>) -> Outcome {
         Applying { state: self, index, changes }.command(command).unwrap_or_else(Outcome::Refused)
+    }
+
+    fn encoded_parts(&self) -> EncodedParts {
+        Box::new(self.encode_lazily())
     }
 
     fn additions(&self) -> impl Serialize {
@@ -35,16 +39,10 @@ impl From<Outcome> for HttpResponse {
         match outcome {
             Outcome::Done(done) => HttpResponse::json(done),
             Outcome::Created(id) => HttpResponse::json(json!({ "ID": id })),
-            Outcome::Entries(results) => HttpResponse::json(transacted(&results)),
+            Outcome::Entries(results) => transacted(false, &results),
             Outcome::Refused(refusal) => refused(refusal),
         }
     }
-}
-
-/// Returns the body of the response to a transaction that has succeeded.
-pub(super) fn transacted(results: &KvResults) -> Value {
-    let results = results.entries.iter().map(|(key, entry)| Value::from_iter([("KV", render(key, entry))]));
-    Value::from_iter([("Results", results.collect()), ("Errors", Value::Null)])
 }
 
 /// Returns the response to a command that was refused.

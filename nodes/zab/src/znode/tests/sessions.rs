@@ -107,3 +107,23 @@ fn the_end_of_a_large_session_is_applied_in_pieces() {
     assert_eq!(left, [EPHEMERALS_PER_STEP + 1, 1, 0]);
     assert!(matches!(server.take_replies(owner)[..], [ZkReply::Answer { result: Ok(_), .. }, ZkReply::Close]));
 }
+
+#[test]
+fn only_reads_that_show_the_end_of_a_large_session_wait_for_it() {
+    use crate::znode::service::EPHEMERALS_PER_STEP;
+
+    let mut server = Server::start();
+    let (owner, ..) = server.open();
+    let parents = ["/done", "/many", "/next", "/other"].map(|path| create_op(path, Persistent));
+    let owned =
+        (0..2 * EPHEMERALS_PER_STEP).map(|nth| format!("/many/{nth}")).chain(["/done/a".into(), "/next/a".into()]);
+    let creates = parents.into_iter().chain(owned.map(|path| create_op(&path, Ephemeral)));
+    server.call(owner, ClientOp::Write(WriteOp::Multi(creates.collect()))).expect("created");
+
+    server.send(owner, ClientOp::Write(WriteOp::CloseSession));
+    server.tick();
+
+    let waits = |path: &&str| server.service.is_affected_by_ending(&ZkRequest::Op { xid: 1, op: exists(path, false) });
+    let paths = ["/done", "/done/a", "/many", "/next", "/next/a", "/other"];
+    assert_eq!(Vec::from_iter(paths.into_iter().filter(|path| !waits(path))), ["/other"]);
+}

@@ -152,3 +152,21 @@ fn a_multi_is_done_as_a_whole_or_not_at_all() {
     assert_eq!(server.call(client, bad), Ok(OpResult::MultiFailed(steps)), "the multi fails, and no watch fires");
     assert_eq!(server.service.state().tree, before);
 }
+
+#[test]
+fn a_large_list_is_left_to_the_front_end_and_shows_no_later_write() {
+    use crate::znode::large::FEW_NODES;
+
+    let mut server = Server::start();
+    let (client, ..) = server.open();
+    let creates = (0..FEW_NODES).map(|nth| create_op(&format!("/{nth}"), Persistent));
+    server.call(client, ClientOp::Write(WriteOp::Multi(creates.collect()))).expect("created");
+    let at_once = server.call(client, children("/", false));
+
+    server.service.connections.get_mut(&client).expect("it is open").finishes_reads = true;
+    let left = server.call(client, children("/", false)).expect("it is permitted");
+    server.call(client, delete("/0")).expect("deleted");
+
+    assert!(left.is_unfinished());
+    assert_eq!(left.finish(), at_once);
+}
