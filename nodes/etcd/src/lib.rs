@@ -12,7 +12,6 @@ pub mod backup;
 pub mod convert;
 mod error;
 mod http;
-mod http2;
 mod service;
 mod services;
 
@@ -21,17 +20,19 @@ use std::convert::Infallible;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use grudge_nodes_core::replica::{NodeId, Replica};
 use grudge_nodes_core::runtime::connections;
 use grudge_nodes_core::runtime::driver::Handle;
 use grudge_nodes_raft::kv::api::{KvReply, KvRequest};
-use hyper::Request;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper::{Request, Response};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tonic::body::Body;
@@ -48,6 +49,11 @@ pub mod api {
 
 /// The first bytes of a connection of HTTP/2 (RFC 9113, §3.4).
 const HTTP2_START: [u8; 3] = *b"PRI";
+/// The interval of keep-alive pings, and the time limit for their answers.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// A connection is closed if its client has cancelled more calls before they were read. While a node is paused, all
+/// calls pass their deadlines, so the library's 20 would end the watches of an ordinary client.
+const MAX_CANCELLED_CALLS: usize = 10_000;
 
 /// The members of the cluster, as clients see them.
 #[derive(Clone, Debug)]
@@ -79,18 +85,26 @@ async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> R
     let mut first = [0; HTTP2_START.len()];
     stream.read_exact(&mut first).await?;
 
-    let respond = |request| respond(Arc::clone(&service), request);
-    if first == HTTP2_START {
-        return Ok(http2::serve(ClientStream::http2(stream, &first), respond).await?);
+    // hyper moves the future of a request several times, which costs more than one allocation.
+    let route = service_fn(move |request| respond(Arc::clone(&service), request).map(Ok::<_, Infallible>));
+
+    if first != HTTP2_START {
+        let stream = TokioIo::new(ClientStream::http1(stream, &first));
+        return Ok(http1::Builder::new().serve_connection(stream, route).await?);
     }
 
-    let route = service_fn(|request: Request<Incoming>| respond(request.map(Body::new)).map(Ok::<_, Infallible>));
-    Ok(http1::Builder::new().serve_connection(TokioIo::new(ClientStream::http1(stream, &first)), route).await?)
+    let mut http = http2::Builder::new(TokioExecutor::new());
+    http.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
+
+    // A client sends all its calls and watches over one connection, so their number is not limited.
+    http.max_concurrent_streams(None).auto_date_header(false).max_pending_accept_reset_streams(MAX_CANCELLED_CALLS);
+    Ok(http.serve_connection(TokioIo::new(ClientStream::http2(stream, &first)), route).await?)
 }
 
-fn respond(service: Arc<EtcdService>, request: Request<Body>) -> http2::PendingResponse {
+fn respond(service: Arc<EtcdService>, request: Request<Incoming>) -> BoxFuture<'static, Response<Body>> {
     // The path of a call begins with the name of its service, which has a dot after its package.
     let is_call = request.uri().path().split('/').nth(1).is_some_and(|first| first.contains('.'));
+    let request = request.map(Body::new);
 
     if is_call && request.version() == hyper::Version::HTTP_2 {
         services::call(service, request)

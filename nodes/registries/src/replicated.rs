@@ -22,7 +22,7 @@ use super::snapshot_transfer::{SnapshotMessage, TransferStep, Transfers};
 /// A log of at most so many bytes is not replaced by a snapshot.
 const MIN_LOG_BYTES: usize = 32 << 10;
 /// One step encodes about so many bytes of a snapshot.
-const SNAPSHOT_BYTES_PER_STEP: usize = 64 << 10;
+const SNAPSHOT_BYTES_PER_STEP: usize = 32 << 10;
 /// Number of entries before a snapshot that stay in memory.
 const KEEP_ENTRIES: u64 = 64;
 /// The distance between the positions, and the epochs, that two logs of one cluster report.

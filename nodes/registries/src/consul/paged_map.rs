@@ -5,7 +5,7 @@ use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use grudge_nodes_core::replica::encoding::{encode, size};
+use grudge_nodes_core::replica::encoding::encode;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -75,11 +75,11 @@ impl<V: Clone> PagedMap<V> {
 }
 
 impl<V: Clone + Serialize> PagedMap<V> {
-    /// Encodes the map one page at a time. In postcard, a map is its length followed by its entries.
+    /// Encodes the map one entry at a time. In postcard, a map is its length followed by its entries.
     pub fn into_encoded_parts(self) -> impl Iterator<Item = Bytes> {
         let length = encode(&self.len());
-        let pages = self.pages.into_values().map(|page| encode(&*page).slice(size(&page.len())..));
-        std::iter::once(length).chain(pages)
+        let entries = self.pages.into_values().flat_map(Arc::unwrap_or_clone);
+        std::iter::once(length).chain(entries.map(|entry| encode(&entry)))
     }
 }
 

@@ -10,6 +10,7 @@ use grudge_nodes_core::runtime::connections;
 use grudge_nodes_core::runtime::driver::{Handle, Stopped};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::four_letter::{self, FourLetterCommand};
@@ -205,5 +206,13 @@ pub(super) async fn read_body(input: &mut Input, length: i32) -> Result<Vec<u8>,
 
 /// Does long work on another thread, so that the replica goes on meanwhile.
 pub(super) async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Stopped> {
+    // Each builds an answer in memory, so further ones wait.
+    static TURNS: Semaphore = Semaphore::const_new(8);
+
+    let turn = TURNS.acquire().await;
+    let work = move || {
+        let _turn = turn;
+        work()
+    };
     tokio::task::spawn_blocking(work).await.map_err(|_| Stopped)
 }

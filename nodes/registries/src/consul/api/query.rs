@@ -10,7 +10,6 @@ use grudge_nodes_core::service::dns::DnsQuestion;
 use grudge_nodes_core::service::{Handled, HttpRequest, HttpResponse, Io};
 
 use super::listing::Listing;
-use super::tree::TreeList;
 use super::{Refusable, body, connect, intentions, kv, respond, session};
 use crate::consul::authority::Day;
 use crate::consul::state::{ConsulChange, Topic};
@@ -37,7 +36,7 @@ fn selection(request: &HttpRequest) -> impl Iterator<Item = &(String, String)> {
 }
 
 /// Returns true if two reads have the same response in any state.
-pub(super) fn is_same_read(one: &HttpRequest, other: &HttpRequest) -> bool {
+fn is_same_read(one: &HttpRequest, other: &HttpRequest) -> bool {
     one.route() == other.route() && selection(one).eq(selection(other)) && one.body == other.body
 }
 
@@ -58,7 +57,7 @@ fn topic(request: &HttpRequest) -> Topic {
     }
 }
 
-fn is_stale(request: &HttpRequest) -> bool {
+pub(super) fn is_stale(request: &HttpRequest) -> bool {
     request.param("stale").or(request.param("cached")).is_some()
 }
 
@@ -141,31 +140,18 @@ impl Consul {
             self.shared_answer = Some(SharedAnswer { request: request.clone(), index, response: response.clone() });
         }
 
-        Some(self.with_headers(io, request, index, response))
-    }
-
-    /// Returns the list of a prefix if it is short, and otherwise queues it.
-    fn list(&mut self, io: &mut Io<Self>, id: RequestId, request: &HttpRequest, prefix: &str) -> Option<HttpResponse> {
-        if self.long_lists.join(io, id, request) {
-            return None;
-        }
-
-        let response = TreeList::of(prefix).advance(&self.raft.state.kv, request).unwrap_or_else(Some);
-        if response.is_none() {
-            self.long_lists.add(io, id, request, prefix);
-        }
-        response
+        Some(self.with_headers(io, is_stale(request), index, response))
     }
 
     pub(super) fn with_headers(
         &self,
         io: &Io<Self>,
-        request: &HttpRequest,
+        is_stale: bool,
         index: Index,
         response: HttpResponse,
     ) -> HttpResponse {
         // Clients bound the age of stale data by this. Any other read is as recent as the leader.
-        let age = if is_stale(request) { self.raft.log.since_leader(io.now) } else { Duration::ZERO };
+        let age = if is_stale { self.raft.log.since_leader(io.now) } else { Duration::ZERO };
         response
             .with("x-consul-index", index)
             .with("x-consul-knownleader", self.raft.log.leader().is_some())

@@ -1,6 +1,6 @@
 //! Lists of the keys with a prefix. A long one is made in pieces from a copy of the store, while the log goes on.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use grudge_nodes_core::replica::Time;
 use grudge_nodes_core::replica::request_id::RequestId;
@@ -8,7 +8,7 @@ use grudge_nodes_core::service::{HttpRequest, HttpResponse, Io};
 use serde::Serialize;
 
 use super::kv::Document;
-use super::query::is_same_read;
+use super::query::is_stale;
 use super::{Refusable, is_pretty};
 use crate::consul::Consul;
 use crate::consul::budget::Budget;
@@ -18,15 +18,36 @@ use crate::consul::state::Topic;
 /// The bytes that count for a name in a list beside its text.
 const NAME_BYTES: usize = 32;
 /// A piece ends after so many keys, or bytes of text.
-const PIECE_KEYS: usize = 500;
-const PIECE_BYTES: usize = 512 << 10;
-/// A long list that has not begun within this time times out.
-const MAX_WAIT: Time = Time::from_secs(10);
+const PIECE_KEYS: usize = 4_000;
+const PIECE_BYTES: usize = 128 << 10;
+/// The time for which a request waits for its long list.
+const MAX_WAIT: Time = Time::from_secs(600);
+
+/// The parts of a request on which its response depends.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TreeQuery {
+    prefix: String,
+    lists_names: bool,
+    separator: Option<String>,
+    is_pretty: bool,
+    is_stale: bool,
+}
+
+impl TreeQuery {
+    fn of(request: &HttpRequest, prefix: &str) -> TreeQuery {
+        TreeQuery {
+            prefix: prefix.to_owned(),
+            lists_names: request.param("keys").is_some(),
+            separator: request.param("separator").filter(|separator| !separator.is_empty()).map(str::to_owned),
+            is_pretty: is_pretty(request),
+            is_stale: is_stale(request),
+        }
+    }
+}
 
 /// A response that is being made.
 #[derive(Debug)]
-pub(super) struct TreeList {
-    prefix: String,
+struct TreeList {
     /// The first key that is not listed yet.
     next: String,
     /// The name that was listed last.
@@ -36,23 +57,21 @@ pub(super) struct TreeList {
 }
 
 impl TreeList {
-    pub fn of(prefix: &str) -> TreeList {
-        let prefix = prefix.to_owned();
-        TreeList { next: prefix.clone(), prefix, last_name: String::new(), budget: Budget::FULL, text: Vec::new() }
+    fn of(query: &TreeQuery) -> TreeList {
+        TreeList { next: query.prefix.clone(), last_name: String::new(), budget: Budget::FULL, text: Vec::new() }
     }
 
-    /// Lists the next piece of the entries, or with `?keys` of their names. Returns the response after the last one.
-    pub fn advance(&mut self, table: &KvTable, request: &HttpRequest) -> Refusable<Option<HttpResponse>> {
-        let is_pretty = is_pretty(request);
-        let lists_names = request.param("keys").is_some();
-        let separator = request.param("separator").filter(|separator| !separator.is_empty());
+    /// Lists the next piece of the entries, or of their names. Returns the response after the last one.
+    fn advance(&mut self, table: &KvTable, query: &TreeQuery) -> Refusable<Option<HttpResponse>> {
+        let TreeQuery { lists_names, is_pretty, .. } = *query;
+        let separator = query.separator.as_deref();
 
         let enough = self.text.len() + PIECE_BYTES;
         let mut entries = table.entries.iter_from(&self.next);
         let mut visited = 0;
 
         while let Some((key, entry)) = entries.next()
-            && let Some(rest) = key.strip_prefix(&self.prefix)
+            && let Some(rest) = key.strip_prefix(&query.prefix)
         {
             visited += 1;
             if visited > PIECE_KEYS || self.text.len() > enough {
@@ -102,24 +121,17 @@ impl TreeList {
 /// The lists that take more than one piece. They are made one after the other.
 #[derive(Debug, Default)]
 pub(in crate::consul) struct LongLists {
-    waiting: VecDeque<WaitingList>,
+    /// The lists that have not begun, the oldest first.
+    queue: VecDeque<TreeQuery>,
+    /// The requests for each of them. One change may wake many that ask for the same.
+    waiting: BTreeMap<TreeQuery, Vec<RequestId>>,
     running: Option<RunningList>,
 }
 
 #[derive(Debug)]
-struct WaitingList {
-    /// The clients that have asked for the same one after another, as those do that one change wakes.
-    clients: Vec<RequestId>,
-    request: HttpRequest,
-    prefix: String,
-    /// The time at which the last of them has waited too long.
-    deadline: Time,
-}
-
-#[derive(Debug)]
 struct RunningList {
-    clients: Vec<RequestId>,
-    request: HttpRequest,
+    requests: Vec<RequestId>,
+    query: TreeQuery,
     list: TreeList,
     table: KvTable,
     /// The headers that describe this copy of the store.
@@ -127,55 +139,54 @@ struct RunningList {
 }
 
 impl LongLists {
-    pub(super) fn add(&mut self, io: &mut Io<Consul>, id: RequestId, request: &HttpRequest, prefix: &str) {
-        io.hold(id, MAX_WAIT);
-        let deadline = io.now + MAX_WAIT;
-        self.waiting.push_back(WaitingList {
-            clients: vec![id],
-            request: request.clone(),
-            prefix: prefix.into(),
-            deadline,
-        });
-    }
-
-    /// Lets a client wait for the last list if that is the same, and has not begun. Returns true if it does.
-    pub(super) fn join(&mut self, io: &mut Io<Consul>, id: RequestId, request: &HttpRequest) -> bool {
-        let Some(last) = self.waiting.back_mut().filter(|last| is_same_read(&last.request, request)) else {
-            return false;
-        };
-        last.clients.push(id);
-        last.deadline = io.now + MAX_WAIT;
-        io.hold(id, MAX_WAIT);
-        true
-    }
-
     pub fn wake(&self) -> Time {
-        if self.running.is_none() && self.waiting.is_empty() { Time::MAX } else { Time::ZERO }
+        if self.running.is_none() && self.queue.is_empty() { Time::MAX } else { Time::ZERO }
     }
 }
 
 impl Consul {
+    /// Returns the list of a prefix if it is short, and otherwise queues the request.
+    pub(super) fn list(
+        &mut self,
+        io: &mut Io<Self>,
+        id: RequestId,
+        request: &HttpRequest,
+        prefix: &str,
+    ) -> Option<HttpResponse> {
+        let query = TreeQuery::of(request, prefix);
+        if !self.long_lists.waiting.contains_key(&query) {
+            if let Ok(Some(response)) | Err(response) = TreeList::of(&query).advance(&self.raft.state.kv, &query) {
+                return Some(response);
+            }
+            self.long_lists.queue.push_back(query.clone());
+        }
+
+        self.long_lists.waiting.entry(query).or_default().push(id);
+        io.hold(id, MAX_WAIT);
+        None
+    }
+
     /// Makes the next piece of the long lists.
     pub(in crate::consul) fn continue_lists(&mut self, io: &mut Io<Self>) {
         let Some(mut running) = self.long_lists.running.take().or_else(|| self.begin_list(io)) else { return };
 
-        if let Ok(Some(mut response)) | Err(mut response) = running.list.advance(&running.table, &running.request) {
+        if let Ok(Some(mut response)) | Err(mut response) = running.list.advance(&running.table, &running.query) {
             response.headers.append(&mut running.headers);
-            running.clients.iter().for_each(|id| io.reply(*id, response.clone()));
+            running.requests.iter().for_each(|id| io.reply(*id, response.clone()));
             io.discard(Box::new(running));
         } else {
             self.long_lists.running = Some(running);
         }
     }
 
-    /// Begins the next list for which a client still waits. The state is at least as recent as when they asked.
-    fn begin_list(&mut self, io: &mut Io<Self>) -> Option<RunningList> {
-        let mut waiting = std::iter::from_fn(|| self.long_lists.waiting.pop_front());
-        let WaitingList { clients, request, prefix, .. } = waiting.find(|list| io.now < list.deadline)?;
+    /// Begins the next list, unless its clients have left. The state is at least as recent as when they asked.
+    fn begin_list(&mut self, io: &Io<Self>) -> Option<RunningList> {
+        let query = self.long_lists.queue.pop_front()?;
+        let may_wait = |id: &RequestId| id.node != io.me || io.is_waiting(*id);
+        let requests = self.long_lists.waiting.remove(&query).filter(|requests| requests.iter().any(may_wait))?;
 
-        let list = TreeList::of(&prefix);
-        let index = self.index(io, &Topic::Prefix(prefix));
-        let headers = self.with_headers(io, &request, index, HttpResponse::ok("")).headers;
-        Some(RunningList { clients, request, list, table: self.raft.state.kv.clone(), headers })
+        let index = self.index(io, &Topic::Prefix(query.prefix.clone()));
+        let headers = self.with_headers(io, query.is_stale, index, HttpResponse::ok("")).headers;
+        Some(RunningList { requests, list: TreeList::of(&query), query, table: self.raft.state.kv.clone(), headers })
     }
 }
