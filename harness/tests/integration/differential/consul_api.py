@@ -13,7 +13,8 @@ from processes import until
 KEYS = ["a", "A", "a/", "a/1", "a/2", "a/b/c", "ab", "b", "é ö", "c%2Fd", "e+f"]
 LOCKS = ["a/lock", "lock"]
 VALUES = ["", "1", "2", "\0é", "v" * 300]
-NODES = ["db", "DB", "db-2", "Web", "web"]
+# No name is hexadecimal, since Consul would also take it for the beginning of a node's random id.
+NODES = ["pg", "PG", "pg-2", "Web", "web"]
 SERVICES = ["api", "API", "api-2", "Mail"]
 IDS = ["one", "One", "two", "Z"]
 TAGS = ["blue", "Blue", "green"]

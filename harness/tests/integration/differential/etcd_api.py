@@ -115,10 +115,15 @@ class Server(Cluster):
         channel = grpc.insecure_channel(self.client(self.number), options)
         self.kv = rpc.KVStub(channel)
         self.leases = rpc.LeaseStub(channel)
+        self.maintenance = rpc.MaintenanceStub(channel)
         self.watches = rpc.WatchStub(channel)
         return self.range(key=b"\0", range_end=b"\0")
 
     def restart(self):
+        # etcd applies a refused transaction when it replays its log: its issue 18667. A hash makes the put durable in
+        # its store, so that it replays nothing before that.
+        self.put(key=b"restarted")
+        self.maintenance.Hash(rpc.HashRequest(), timeout=PATIENCE)
         self.kill(self.number)
         return self.start_up()
 
