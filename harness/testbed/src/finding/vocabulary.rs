@@ -65,7 +65,8 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["atomic commit"], &["forgotten commit", "commit beside an abort", "commit that nobody asked for"]),
     family(&["non-blocking"], &["blocked participant"]),
 
-    family(&["lease", "lease (ends)"], &["early expiry", "late expiry", "key that outlived its revocation"]),
+    family(&["lease", "lease (ends)"], &["early expiry", "late expiry", "key that outlived its revocation",
+        "repeated lease"]),
     family(&["exclusion and fairness"], &["too many holders", "unfair order"]),
     family(&["barrier"], &["passage of a raised barrier"]),
     family(&["double barrier"], &["early entry", "early exit"]),

@@ -106,8 +106,10 @@ fn assert_right_under_every_fault(habit: &str) {
 fn the_matrix_has_every_kind_of_fault() {
     let tried: BTreeSet<&str> = FAULTS.iter().flat_map(|fault| fault.split(' ').next()).collect();
 
-    // Only the nodes of Maelstrom have messages, and only simulated programs can be preempted.
-    let of_servers = FaultKind::ALL.iter().filter(|kind| !matches!(kind, FaultKind::Messages | FaultKind::Preempt));
+    // Only the nodes of Maelstrom have messages, and only simulated programs can be preempted. A restore needs a leader
+    // that depends on a majority, so `operators.rs` tries it on replicas.
+    let elsewhere = [FaultKind::Messages, FaultKind::Preempt, FaultKind::Restore];
+    let of_servers = FaultKind::ALL.iter().filter(|kind| !elsewhere.contains(kind));
     assert_eq!(tried, of_servers.map(|kind| kind.name()).collect());
 }
 
