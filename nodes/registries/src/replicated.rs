@@ -355,7 +355,7 @@ impl<M: StateMachine> Replicated<M> {
         let mut news = LogNews { changes: Vec::new(), restored: false, reads: Vec::new() };
         self.perform(io, &mut news, Io::rewrite);
 
-        if self.compact(io.now) {
+        if self.compact(io) {
             self.transfers.withdraw();
             self.perform(io, &mut news, Io::compact);
         }
@@ -374,8 +374,8 @@ impl<M: StateMachine> Replicated<M> {
     }
 
     /// Begins a snapshot if one is due, and goes on with it. Returns true when it has replaced the log.
-    fn compact(&mut self, now: Time) -> bool {
-        if !self.transfers.allow_compaction(now) {
+    fn compact(&mut self, io: &mut Io<impl Service>) -> bool {
+        if !self.transfers.allow_compaction(io.now) {
             self.unfinished = None;
         } else if self.unfinished.is_none() && self.growth.exceeds(MIN_LOG_BYTES) {
             let last = encode(&(&self.requests, self.state.additions()));
@@ -390,6 +390,8 @@ impl<M: StateMachine> Replicated<M> {
         let Some(snapshot) = self.unfinished.take_if(UnfinishedSnapshot::advance) else { return false };
         self.state_size = snapshot.encoded.len();
         self.growth = LogGrowth::after(self.state_size);
+
+        io.discard(Box::new(self.log.snapshot().cloned()));
         self.log.compact(snapshot.index, || snapshot.encoded.into())
     }
 

@@ -46,7 +46,7 @@ pub(super) struct Lockstep<R: Scripted> {
     now: Time,
     up: BTreeMap<NodeId, RunningNode<R>>,
     paused: BTreeMap<NodeId, RunningNode<R>>,
-    disks: BTreeMap<NodeId, Vec<R::Record>>,
+    disks: BTreeMap<NodeId, Recovered<R::Record>>,
     in_flight: Vec<InFlight<R::Message>>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Messages are shown if they contain one of these words.
@@ -88,7 +88,8 @@ impl<R: Scripted> Lockstep<R> {
 
     fn start(&mut self, id: NodeId) {
         let config = (self.config)(NodeArgs { id: id.0, ..self.args.clone() }, self.now);
-        let stored = Recovered { records: self.disks.entry(id).or_default().clone(), ..Recovered::default() };
+        let disk = self.disks.entry(id).or_default();
+        let stored = Recovered { records: disk.records.clone(), pieces: disk.pieces.clone(), torn: 0 };
         self.up.insert(id, RunningNode { replica: R::recover(config, self.now, stored), writes: 0 });
     }
 
@@ -191,11 +192,12 @@ impl<R: Scripted> Lockstep<R> {
                     self.printed.push(format!("{} after {millis} ms: {}", request.label, R::show_reply(&reply)));
                 }
                 Output::Persist(records) => {
-                    disk.extend(records);
+                    disk.records.extend(records);
                     *writes += 1;
                 }
                 Output::Rewrite(checkpoint) => {
-                    *disk = checkpoint.records;
+                    disk.records = checkpoint.records;
+                    disk.pieces = checkpoint.pieces.iter().flat_map(|pieces| pieces.encode()).collect();
                     *writes += 1;
                 }
                 Output::Event(ReplicaEvent::Leading { epoch }) => self.printed.push(format!("{id} leads in {epoch}")),

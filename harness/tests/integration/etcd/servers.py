@@ -2,9 +2,10 @@
 
 import json
 import shutil
+import socket
 import sys
 
-from cluster import Cluster, decode, encode, until
+from cluster import PATIENCE, Cluster, decode, encode, until
 
 
 def add(cluster, number, is_learner=False):
@@ -258,6 +259,24 @@ def a_cluster_keeps_its_id_until_it_is_restored(cluster):
     for number in cluster.members:
         cluster.wipe(number)
     assert started(f"--restore={cluster.folder / 'backup'}") != first
+
+
+def cancelled_calls_leave_their_connection_open(cluster):
+    def frame(kind, flags, stream, payload):
+        return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+
+    # The kinds of frames in RFC 9113, section 6, and `GET /` by the static table of RFC 7541.
+    headers, reset, settings, ping, goaway = 1, 3, 4, 6, 7
+    calls = [frame(headers, 4, id, b"\x82\x86\x84") + frame(reset, 0, id, b"\0\0\0\x08") for id in range(1, 400, 2)]
+    preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0, b"")
+
+    cluster.start(1)
+    with socket.create_connection(tuple(cluster.client(1).split(":")), PATIENCE) as connection:
+        connection.sendall(preface + b"".join(calls) + frame(ping, 0, 0, bytes(8)))
+        received = connection.makefile("rb")
+        while (header := received.read(9))[3] != ping:
+            assert header[3] != goaway
+            received.read(int.from_bytes(header[:3], "big"))
 
 
 def a_member_without_the_backup_of_the_others_stops(cluster):

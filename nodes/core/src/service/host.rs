@@ -94,7 +94,11 @@ impl Replica for HttpReplica {
         }
     }
 
-    fn recover((launcher, config): Self::Config, now: Time, Recovered { records, .. }: Recovered<Bytes>) -> Self {
+    fn recover((launcher, config): Self::Config, now: Time, recovered: Recovered<Bytes>) -> Self {
+        // The pieces of a large checkpoint are the records after its start record.
+        let (start, later) = recovered.records.split_at(recovered.records.len().min(1));
+        let records = [start, &recovered.pieces, later].concat();
+
         // The settings and the log's name were checked, so a record is wrong: the driver stops with this message.
         (launcher.start)(config, launcher.entropy, now, &records).unwrap_or_else(|why| panic!("{why}"))
     }

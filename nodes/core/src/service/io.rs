@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{HttpReplica, HttpRequest, HttpResponse, Service, ServiceConfig};
 use crate::replica::bugs::Bug;
-use crate::replica::encoding::encode;
+use crate::replica::encoding::{encode, size};
 use crate::replica::request_id::RequestId;
-use crate::replica::{ClientId, Garbage, NodeId, Output, ReplicaEvent, Time};
+use crate::replica::{ClientId, Garbage, NodeId, Output, Pieces, ReplicaEvent, Time};
 use crate::storage::snapshot::{Checkpoint, PIECE_BYTES};
 
 /// Time after which a request without a response gets 504: its outcome is unknown.
@@ -40,6 +40,16 @@ pub(super) enum Envelope<M> {
 pub(super) enum Stored<R> {
     Started { protocol: String, life: u64 },
     Service(R),
+}
+
+/// The records that follow the start record of a checkpoint, stored as its pieces.
+#[derive(Debug)]
+struct LargeRecords<R>(Vec<R>);
+
+impl<R: fmt::Debug + Send + Sync + Serialize> Pieces for LargeRecords<R> {
+    fn encode(&self) -> Box<dyn Iterator<Item = Bytes> + '_> {
+        Box::new(self.0.iter().map(|record| encode(&Stored::Service(record))))
+    }
 }
 
 /// Random bytes from the operating system.
@@ -208,24 +218,27 @@ impl<S: Service> Io<S> {
 
     /// Replaces the whole log, atomically.
     pub fn rewrite(&mut self, records: Vec<S::Record>) {
-        let checkpoint = self.checkpoint(records);
-        self.outputs.push(Output::Rewrite(checkpoint));
-    }
-
-    /// Replaces the log by records that add nothing to it. Large ones are written in the background, so that no later
-    /// action waits for them.
-    pub fn compact(&mut self, records: Vec<S::Record>) {
-        let mut checkpoint = self.checkpoint(records);
-        if self.log_bytes > PIECE_BYTES {
-            checkpoint.redundant = true;
-            checkpoint.pieces = Some(Arc::new(Vec::new()));
-        }
-        self.outputs.push(Output::Rewrite(checkpoint));
-    }
-
-    fn checkpoint(&mut self, records: Vec<S::Record>) -> Checkpoint<Bytes> {
         self.log_bytes = 0;
-        [vec![self.start_record()], self.encode_records(records)].concat().into()
+        let records = [vec![self.start_record()], self.encode_records(records)].concat();
+        self.outputs.push(Output::Rewrite(records.into()));
+    }
+
+    /// Replaces the log by records that add nothing to it. Large ones are encoded and written in the background, so
+    /// that no later action waits for them.
+    pub fn compact(&mut self, records: Vec<S::Record>)
+    where
+        S::Record: fmt::Debug + Send + Sync + 'static,
+    {
+        self.log_bytes = size(&records);
+        if self.log_bytes <= PIECE_BYTES {
+            return self.rewrite(records);
+        }
+
+        self.outputs.push(Output::Rewrite(Checkpoint {
+            records: vec![self.start_record()],
+            pieces: Some(Arc::new(LargeRecords(records))),
+            redundant: true,
+        }));
     }
 
     fn encode_records(&mut self, records: impl IntoIterator<Item = S::Record>) -> Vec<Bytes> {

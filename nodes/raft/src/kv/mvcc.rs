@@ -18,7 +18,7 @@ use byteview::ByteView;
 use grudge_nodes_core::storage::snapshot::{SharedMap, SnapshotState};
 use serde::{Deserialize, Serialize};
 
-use self::compaction::superseded;
+use self::compaction::{Unlinked, superseded};
 use self::deletion::LargeDeletion;
 pub(crate) use self::search::{Search, Survey};
 use super::api::{Error, KeySpan, KvEvent, KvPair, KvPutRequest};
@@ -152,6 +152,8 @@ pub struct Mvcc {
     bytes: usize,
     /// The change with which the purge goes on, while compacted versions remain to be freed.
     purge_from: Option<Revision>,
+    /// The purge frees these before it goes on.
+    unlinked: Vec<Unlinked>,
     /// Those of the large command that is being executed.
     pub(super) surveys: Vec<Survey>,
     /// A setting of its replica, and no part of the replicated state.
@@ -171,6 +173,7 @@ impl Default for Mvcc {
             attachments: SharedMap::new(),
             deletions: VecDeque::new(),
             purge_from: None,
+            unlinked: Vec::new(),
             surveys: Vec::new(),
             batches: BatchScale::default(),
         }

@@ -38,7 +38,9 @@ fn invalid_operations_fail_with_their_own_errors() {
     };
 
     let stale = |path: &str| NodeOp::SetData { path: path.into(), data: None, version: 7 };
+    let long_acl = Vec::from_iter((0..2_000).map(|perms| Acl { perms, scheme: "world".into(), id: "anyone".into() }));
     let refusals = [
+        (node(NodeOp::SetAcl { path: "/a".into(), acl: long_acl, version: 0 }), ErrorCode::InvalidAcl),
         (create("/a", Persistent), ErrorCode::NodeExists),
         (create("/", Persistent), ErrorCode::NodeExists),
         (create("/q/r", Persistent), ErrorCode::NoNode),
