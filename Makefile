@@ -110,6 +110,7 @@ bench-replicas: cargo
 .PHONY: bench-stock
 bench-stock: build
 	@.ci/need protoc protobuf-compiler
+	@.ci/need "test -e /usr/include/google/protobuf/descriptor.proto" libprotobuf-dev
 	cargo run --release --locked --manifest-path harness/benches/stock/Cargo.toml --target-dir target/stock -- \
 	  $(GRUDGE) $(or $(ONLY),raft zab observers large-raft large-zab)
 
