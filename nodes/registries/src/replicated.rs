@@ -391,7 +391,9 @@ impl<M: StateMachine> Replicated<M> {
         self.state_size = snapshot.encoded.len();
         self.growth = LogGrowth::after(self.state_size);
 
-        io.discard(Box::new(self.log.snapshot().cloned()));
+        if let Some(replaced) = self.log.snapshot().filter(|replaced| replaced.data.len() > MIN_LOG_BYTES) {
+            io.discard(Box::new(replaced.clone()));
+        }
         self.log.compact(snapshot.index, || snapshot.encoded.into())
     }
 

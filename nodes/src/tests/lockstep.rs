@@ -196,8 +196,8 @@ impl<R: Scripted> Lockstep<R> {
                     *writes += 1;
                 }
                 Output::Rewrite(checkpoint) => {
+                    disk.pieces = checkpoint.encode_pieces().collect();
                     disk.records = checkpoint.records;
-                    disk.pieces = checkpoint.pieces.iter().flat_map(|pieces| pieces.encode()).collect();
                     *writes += 1;
                 }
                 Output::Event(ReplicaEvent::Leading { epoch }) => self.printed.push(format!("{id} leads in {epoch}")),

@@ -41,7 +41,8 @@ impl<T> From<Vec<T>> for Checkpoint<T> {
 }
 
 impl<T> Checkpoint<T> {
-    pub(crate) fn encode_pieces(&self) -> impl Iterator<Item = Bytes> {
+    /// Encodes the pieces lazily, in order.
+    pub fn encode_pieces(&self) -> impl Iterator<Item = Bytes> {
         self.pieces.iter().flat_map(|pieces| pieces.encode())
     }
 }

@@ -35,7 +35,7 @@ impl Node {
 
         let config = KvConfig { piece_bytes: PIECE_BYTES / 32, ..KvConfig::new(NodeId(1), vec![NodeId(1)], 1) };
         let log = <KvReplica>::first_checkpoint(builder.finish(), PIECE_BYTES).expect("Raft can be restored");
-        let pieces = log.pieces.iter().flat_map(|pieces| pieces.encode()).collect();
+        let pieces = log.encode_pieces().collect();
         let replica = KvReplica::recover(config, Time::ZERO, Recovered { records: log.records, pieces, torn: 0 });
         Node { replica, now: Time::from_secs(1), writes: 0, replies: Vec::new(), longest_step: 0 }
     }
