@@ -32,7 +32,8 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tonic::body::Body;
@@ -49,8 +50,9 @@ pub mod api {
 
 /// The first bytes of a connection of HTTP/2 (RFC 9113, §3.4).
 const HTTP2_START: [u8; 3] = *b"PRI";
-/// The interval of keep-alive pings, and the time limit for their answers.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// The silence after which the kernel probes a client, and the interval of its probes. A ping of HTTP/2 would wait
+/// behind a large response, and so make a client on a slow link look dead.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// A connection is closed if its client has cancelled more calls before they were read. While a node is paused, all
 /// calls pass their deadlines, so the library's 20 would end the watches of an ordinary client.
 const MAX_CANCELLED_CALLS: usize = 10_000;
@@ -82,6 +84,9 @@ async fn serve_calls(service: EtcdService, listener: TcpListener) -> Infallible 
 }
 
 async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> Result<(), Box<dyn Error>> {
+    let probes = TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL);
+    SockRef::from(&stream).set_tcp_keepalive(&probes)?;
+
     let mut first = [0; HTTP2_START.len()];
     stream.read_exact(&mut first).await?;
 
@@ -94,7 +99,6 @@ async fn serve_connection(service: Arc<EtcdService>, mut stream: TcpStream) -> R
     }
 
     let mut http = http2::Builder::new(TokioExecutor::new());
-    http.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
 
     // A client sends all its calls and watches over one connection, so their number is not limited.
     http.max_concurrent_streams(None).auto_date_header(false).max_pending_accept_reset_streams(MAX_CANCELLED_CALLS);

@@ -81,6 +81,7 @@ cases! {
     a_backup_of_etcd_is_restored,
     a_directory_in_which_etcd_has_run_is_refused,
     a_cluster_keeps_its_id_until_it_is_restored,
+    a_client_need_not_answer_while_its_link_is_busy,
     cancelled_calls_leave_their_connection_open,
     a_member_without_the_backup_of_the_others_stops,
     a_directory_knows_its_node_its_cluster_and_its_members,

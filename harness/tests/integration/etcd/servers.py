@@ -1,5 +1,6 @@
 """Cases for the key-value store as a server: `servers.py CASE raft|multi-paxos|etcd`."""
 
+import contextlib
 import json
 import shutil
 import socket
@@ -261,10 +262,20 @@ def a_cluster_keeps_its_id_until_it_is_restored(cluster):
     assert started(f"--restore={cluster.folder / 'backup'}") != first
 
 
-def cancelled_calls_leave_their_connection_open(cluster):
-    def frame(kind, flags, stream, payload):
-        return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+def frame(kind, flags, stream, payload):
+    return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
 
+
+def a_client_need_not_answer_while_its_link_is_busy(cluster):
+    cluster.start(1)
+    with socket.create_connection(tuple(cluster.client(1).split(":")), timeout=25) as connection:
+        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b""))
+        with contextlib.suppress(TimeoutError):
+            connection.makefile("rb").read()
+            raise AssertionError("the node has closed the connection")
+
+
+def cancelled_calls_leave_their_connection_open(cluster):
     # The kinds of frames in RFC 9113, section 6, and `GET /` by the static table of RFC 7541.
     headers, reset, settings, ping, goaway = 1, 3, 4, 6, 7
     calls = [frame(headers, 4, id, b"\x82\x86\x84") + frame(reset, 0, id, b"\0\0\0\x08") for id in range(1, 400, 2)]
