@@ -12,7 +12,7 @@
 # make build       the release binary, target/release/grudge
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
 # make install     the release binary into ~/.cargo/bin
-# make package     target/package/grudge-VERSION-x86_64-linux.tar.gz: a static binary, and all that belongs to it
+# make package     target/package/: a static binary and all that belongs to it, as an archive, a wheel and a Debian package
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-build how long the demo, the release and a user's crate take to build; BEFORE=PATH compares another checkout
@@ -139,11 +139,16 @@ install: cargo
 	cargo install --locked --path harness
 
 # With `--target`, the flag is for the program alone: build scripts and macros cannot be static.
-STATIC := x86_64-unknown-linux-gnu
+STATIC := $(shell uname -m)-unknown-linux-gnu
+PROFILE ?= release
+package: export CARGO_TARGET_$(shell echo $(STATIC) | tr a-z- A-Z_)_RUSTFLAGS := -C target-feature=+crt-static
 package: cargo
-	cargo build --release --locked --bin grudge --target $(STATIC) \
-	  --config 'target.$(STATIC).rustflags = ["-C", "target-feature=+crt-static"]'
-	.ci/package target/$(STATIC)/release/grudge
+	@.ci/need "python3 -c 'import ensurepip'" python3-venv
+	@test -x target/packager/bin/maturin || { python3 -m venv target/packager && target/packager/bin/pip install --quiet 'maturin~=1.17'; }
+	rm -rf target/package
+	target/packager/bin/maturin build --manifest-path harness/Cargo.toml --profile $(PROFILE) --target $(STATIC) \
+	  --compatibility manylinux2014 --out target/package
+	.ci/package target/package/*.whl
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
 GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry
@@ -213,6 +218,8 @@ test-setup: nextest iptables python
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
 	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core
 	@.ci/need chromium chromium
+# The example shop.
+	@.ci/need "/usr/bin/python3 -Ic 'import flask, psycopg2, redis, waitress'" python3-flask python3-psycopg2 python3-redis python3-waitress
 # Debian has no Consul. Without micromamba, one that is in PATH is used.
 	@test -e target/consul/bin/consul || micromamba create -q -y -p $(CURDIR)/target/consul -c conda-forge consul=1.7.3 \
 	  || echo "no Consul: consul-like is not compared with it" >&2
@@ -251,16 +258,21 @@ etcd3-source: python
 # With the profile of the tests, the lints use the macros and build scripts that were compiled for those.
 lint: fmt clippy alone lean doc ruff mypy
 
+# With the test that `grudge init` writes.
+PYTHON_PACKAGE := harness/python/grudge harness/testbed/src/system/compose/plan.py
+
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
+	  $(PYTHON_PACKAGE) docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python
-	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins
+	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins $(PYTHON_PACKAGE)
+	MYPYPATH=harness/python target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null docs/examples/shop
 
 fmt: cargo
 	cargo fmt --all --check

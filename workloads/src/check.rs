@@ -258,8 +258,10 @@ impl Check {
         let verdict = |result: Result<(), Witness>| {
             result.map_or_else(|witness| Verdict::Invalid { witness }, |()| Verdict::Valid)
         };
-        Check::scoped(name, Scope::Any, move |history| Some(Diagnosis::unnamed(verdict(check(history.operations())))))
-            .testing(Property::declared_by(name))
+        let diagnose = move |history: &PairedHistory<'_>| {
+            Some(Diagnosis::unnamed(verdict(crate::users_code::run("check", || check(history.operations())))))
+        };
+        Check::scoped(name, Scope::Any, diagnose).testing(Property::declared_by(name))
     }
 
     /// Creates the check of a workload that has none, so that its runs are not called valid.

@@ -28,6 +28,7 @@ mod members;
 pub mod operation;
 mod persistent_watch;
 pub mod plan;
+pub mod planned;
 mod recipes;
 mod reconfig;
 mod register;
@@ -41,6 +42,8 @@ mod session;
 mod set_eventual;
 mod sweep;
 mod transactions;
+#[doc(hidden)]
+pub mod users_code;
 mod watch;
 pub mod workload;
 mod zookeeper_api;

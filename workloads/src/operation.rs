@@ -1,5 +1,8 @@
 //! An operation that a client is asked to perform, and its outcome.
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
 use serde_json::Value;
 
 /// The operations that a client can complete without its server: from a cache, or by waiting in vain.
@@ -25,6 +28,17 @@ pub(crate) const LEASE_NOT_FOUND: &str = "requested-lease-not-found";
 pub fn is_timeout(error: &str) -> bool {
     let error = error.to_lowercase();
     ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
+}
+
+/// Returns the name of an operation that is known only at run time. Each name is leaked once, and there are only a few.
+#[must_use]
+pub fn intern(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    let interned = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    names.insert(interned);
+    interned
 }
 
 /// One call, not yet made.

@@ -11,8 +11,8 @@ use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
-    bank, churn, collection, etcd_api, integrity, lease, lock, log, maelstrom, members, persistent_watch, recipes,
-    reconfig, register, register_eventual, session, set_eventual, sweep, transactions, watch, zookeeper_api,
+    bank, churn, collection, etcd_api, integrity, lease, lock, log, maelstrom, members, persistent_watch, planned,
+    recipes, reconfig, register, register_eventual, session, set_eventual, sweep, transactions, watch, zookeeper_api,
 };
 
 /// All workloads, in the order in which they are shown.
@@ -107,6 +107,9 @@ pub enum Unsupported {
         "a standby of PostgreSQL refuses serializable transactions: use `local-reads` with `isolation` repeatable-read"
     )]
     SerializableStandby,
+    /// The client program has not described a plan.
+    #[error("the plan of your test cannot be read: {0}")]
+    Plan(String),
     /// A number that makes no sense.
     #[error("workload `{name}` needs at least one worker, one key and a rate above 0")]
     Options {
@@ -164,7 +167,8 @@ pub fn extend(own: &[WorkloadInfo]) -> Result<(), String> {
 /// people.
 pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) -> Result<Workload, Unsupported> {
     let binding = binding.into();
-    let info = info(name, &binding)?;
+    let planner = planner(name, &binding);
+    let info = if planner.is_some() { &planned::INFO } else { info(name, &binding)? };
     if options.workers == 0 || options.keys == Some(0) || options.rate.is_some_and(|rate| rate.is_nan() || rate <= 0.0)
     {
         return Err(Unsupported::Options { name: info.name });
@@ -173,7 +177,10 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     let connect = clients(info, &binding);
     let is_ephemeral = binding.protocol().is_some_and(Protocol::is_ephemeral);
     let setup = Setup { options, clients: &*connect, reads: binding.reads(), is_ephemeral };
-    let Behaviour { main, liveness, mut checks } = (info.build)(&setup);
+    let Behaviour { main, liveness, mut checks } = match planner {
+        Some(planner) => planned::build(planner, &setup).map_err(Unsupported::Plan)?,
+        None => (info.build)(&setup),
+    };
 
     let of_protocol = binding.protocol().is_some_and(Protocol::numbers_writes).then_some(VersionScope::Global);
     let promise = options.versions.or(of_protocol);
@@ -194,6 +201,19 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     check_options(&workload, options)?;
     check_client_options(info, &workload, &binding, options)?;
     Ok(workload)
+}
+
+/// Returns true if that name means the plan of a client program. A program in Rust may have taken it for a workload.
+#[must_use]
+pub fn is_planned(name: &str) -> bool {
+    name == planned::NAME && all().all(|info| info.name != name)
+}
+
+fn planner(name: &str, binding: &ClientBinding) -> Option<Arc<dyn planned::Planner>> {
+    match binding {
+        ClientBinding::External(_, asks) if is_planned(name) => asks.planner(),
+        _ => None,
+    }
 }
 
 /// Refuses an option that the workload would ignore, so that nobody relies on it.

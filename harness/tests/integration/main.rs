@@ -4,6 +4,7 @@
 #[path = "../support/binary.rs"]
 mod binary;
 
+mod applications;
 mod architecture;
 mod check;
 mod cli;

@@ -128,11 +128,24 @@ impl World {
         }
     }
 
+    /// Takes a thread of the clients that is ready. The checks of a plan run in such a program, after the end.
+    fn next_of_clients(&mut self) -> Option<Turn> {
+        let Scheduler { preferred, interrupted, others, .. } = &self.scheduler;
+        let mut ready = preferred.iter().chain(others).copied().chain(interrupted.map(|turn| turn.thread));
+        let can_run = |id: &ThreadId| {
+            self.machine_of(*id) == self.clients() && !self.process(self.thread(*id).process).stands_still()
+        };
+
+        let thread = ready.find(can_run)?;
+        self.scheduler.remove(thread);
+        Some(Turn { thread, calls: MAX_SLICE })
+    }
+
     pub(crate) fn next_thread(&mut self) -> Option<Turn> {
         loop {
             // After the end of the run, nodes would only add lines to their logs that no other run has.
             if self.finished.is_some() && self.scheduler.first.is_empty() {
-                return None;
+                return self.next_of_clients();
             }
 
             let is_drawn = self.scheduler.preferred.is_empty();

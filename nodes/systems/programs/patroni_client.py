@@ -12,7 +12,7 @@ import time
 from contextlib import suppress
 from typing import Any
 
-import psycopg2  # type: ignore[import-untyped]
+import psycopg2
 from grudge_client import (
     Client,
     Done,

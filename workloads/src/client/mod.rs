@@ -45,6 +45,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use crate::operation::{Invocation, Outcome};
+use crate::planned::Planner;
 
 pub use access::{Access, Login, Tls};
 pub use contain::panic_is_contained;
@@ -191,6 +192,11 @@ pub trait Connect: Send + Sync {
 
     /// Returns the operations of its clients if they are plain HTTP requests, which the simulator can make, too.
     fn rest(&self) -> Option<&'static dyn rest::RestOperations> {
+        None
+    }
+
+    /// Returns the process with the plan of its clients, if they are a program that can have one.
+    fn planner(&self) -> Option<Arc<dyn Planner>> {
         None
     }
 

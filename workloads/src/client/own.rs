@@ -85,7 +85,10 @@ type Answer<T> = oneshot::Sender<Result<T, Error>>;
 /// Waits for the answer of a client's thread, and turns an error or a timeout into a short token.
 async fn within<T>(limit: Duration, answer: oneshot::Receiver<Result<T, Error>>) -> Result<T, String> {
     // The panic of a client must end the run as a failure of the test, and not pass for an outcome.
-    let answer = timeout(limit, answer).await.map_err(|_| "timeout")?.expect("the thread of a client has panicked");
+    let answer = timeout(limit, answer).await.map_err(|_| "timeout")?;
+
+    // It was reported on its own thread, so the hook is not called again.
+    let answer = answer.unwrap_or_else(|_| std::panic::resume_unwind(Box::new("the thread of a client has panicked")));
     answer.map_err(|error| token(&error.to_string()))
 }
 
@@ -119,7 +122,9 @@ impl<C: Client> Connect for Clients<C> {
         let (calls, inbox) = mpsc::unbounded_channel();
         let runtime = Handle::current();
         let own_target = target.clone();
-        thread::spawn(move || runtime.block_on(serve::<C>(own_target, connected, inbox)));
+        thread::spawn(move || {
+            crate::users_code::run("client", || runtime.block_on(serve::<C>(own_target, connected, inbox)))
+        });
 
         within(target.timeout, is_connected).await?;
         Ok(Box::new(ClientThread { calls: Some(calls), reads: C::READS, timeout: target.timeout }))

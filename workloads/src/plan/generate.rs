@@ -115,7 +115,7 @@ impl Gen {
         Gen::new(move |scope| {
             let draw = Arc::clone(&draw);
             let mut dice = Dice(scope.fork(scope.workers));
-            Draw(move |_| draw(&mut dice)).boxed()
+            Draw(move |_| crate::users_code::run("generator", || draw(&mut dice))).boxed()
         })
     }
 

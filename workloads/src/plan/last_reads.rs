@@ -12,7 +12,8 @@ use crate::generator::{Boxed, Generator, Next, SharedReads, Worker};
 use crate::operation::Invocation;
 
 /// The objects on which a plan operates. Each key is one, and is empty at first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Objects {
     /// `write`, `cas` and `read`. A write replaces all that were acknowledged before it began.

@@ -64,7 +64,7 @@ impl<M: Model> model::Model for Searched<M> {
     }
 
     fn step(&self, state: &M, call: &Call) -> Option<M> {
-        state.step(call)
+        crate::users_code::run("model", || state.step(call))
     }
 
     fn is_pure(&self, call: &Call) -> bool {

@@ -21,8 +21,9 @@ use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::{CheckId, Findings};
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
-use grudge_testbed::system::{System, SystemRef, SystemTemplate};
+use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
 use grudge_workloads::operation::is_timeout;
+use grudge_workloads::planned;
 use jiff::SignedDuration;
 
 use crate::lab::{Lab, Trial};
@@ -40,6 +41,8 @@ const MAX_TRIALS: u64 = 8;
 const AFTER_HELP: &str = "\
 Examples:
   grudge init
+  grudge init compose.yaml
+  grudge init db.toml --image redis:7 --protocol redis --port 6379
   grudge init kv.toml --port 8000 -- python3 kv.py {ip} 8000 {data}
   grudge init cache.toml --protocol redis --port 6379 -- redis-server --bind {ip} --dir {data} --protected-mode no
 
@@ -51,15 +54,18 @@ Exit codes: 0 the system runs, 1 it runs and has shown a violation, 2 something 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct InitArgs {
-    /// The file to write; the system is named after it
+    /// The file to write; the system is named after it. A Compose file gets two files beside it
     #[arg(value_name = "FILE.toml", default_value = "my-system.toml")]
     file: PathBuf,
     /// The port on which a node serves clients [default: 8000]
-    #[arg(long, value_name = "N", requires = "command")]
+    #[arg(long, value_name = "N")]
     port: Option<u16>,
     /// The protocol of its clients, such as etcd, zookeeper, redis or postgres [default: GET and PUT over HTTP]
-    #[arg(long, value_name = "NAME", requires = "command")]
+    #[arg(long, value_name = "NAME")]
     protocol: Option<String>,
+    /// The container image that nodes run. A COMMAND then has the arguments of its entry point
+    #[arg(long, value_name = "IMAGE")]
+    image: Option<String>,
     /// The number of nodes [default: 3 if the command has {peers}, otherwise 1]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
@@ -75,8 +81,15 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     let file = if args.file.extension().is_some() { args.file.clone() } else { args.file.with_extension("toml") };
     let name = quoted(&file.display().to_string());
 
-    let is_plain_trial = file.exists() && args.command.is_empty();
-    if !is_plain_trial {
+    let has_server = !args.command.is_empty() || args.image.is_some();
+    if compose::is_compose_file(&file) {
+        if has_server || args.nodes.is_some() {
+            return Err(Failure::BadArguments("a Compose file has its own images, commands and nodes".to_owned()));
+        }
+        write_beside(args, &file)?;
+    } else if !has_server && (args.port.is_some() || args.protocol.is_some()) {
+        return Err(Failure::BadArguments("--port and --protocol need a COMMAND or --image".to_owned()));
+    } else if has_server || !file.exists() {
         write(args, &file)?;
         terminal::print(&format!("written: {name}\n"));
     }
@@ -116,6 +129,20 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
+/// Writes the files that a Compose file lacks.
+fn write_beside(args: &InitArgs, file: &Path) -> Result<(), Failure> {
+    let protocol = args.protocol.as_deref().filter(|protocol| *protocol != "http");
+
+    for compose::NewFile { path, text } in
+        compose::missing_files(file, protocol, args.port).map_err(Failure::BadArguments)?
+    {
+        let written = File::create_new(&path).and_then(|mut new| new.write_all(text.as_bytes()));
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+        terminal::print(&format!("written: {}\n", quoted(&path.display().to_string())));
+    }
+    Ok(())
+}
+
 /// Writes a new file, if the arguments describe a system.
 fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
@@ -125,10 +152,11 @@ fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
     }
 
     let mut template = match args.command.as_slice() {
-        [] => SystemTemplate::stand_in(&name),
+        [] if args.image.is_none() => SystemTemplate::stand_in(&name),
         command => SystemTemplate::of_command(&name, command, &file.with_file_name(".")),
     };
     template.protocol = args.protocol.clone().or(template.protocol).filter(|protocol| protocol != "http");
+    template.image = args.image.as_ref().map(|image| SystemTemplate::anchored(image, &file.with_file_name(".")));
     template.port = args.port.unwrap_or(template.port);
     template.nodes = args.nodes.unwrap_or(template.nodes);
 
@@ -227,6 +255,9 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
         refused.extend(errors);
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
+            false if results.spec.workload == planned::NAME => {
+                "The client of the test must make the requests of your application.".into()
+            }
             false => "The `protocol` or `client` of the file must be one that the server understands.".into(),
         });
         return (Exit::Unknown, refused.join("\n"));
@@ -240,7 +271,9 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
     let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {
         Verdict::Valid => return (Exit::Valid, served + &errors),
-        Verdict::Invalid { .. } if results.spec.nodes > 1 => " Do the nodes know each other, by {peers}?",
+        Verdict::Invalid { .. } if results.spec.nodes > 1 && system.fixed_size().is_none() => {
+            " Do the nodes know each other, by {peers}?"
+        }
         _ => "",
     };
     (

@@ -48,7 +48,7 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
 fn released_system(word: &str) -> Result<System, Failure> {
     let system = spec::open_system(word, Path::new(""))?.system()?;
     system.check_releases().map_err(|cause| system.unusable(cause))?;
-    if system.used_releases().next().is_some() || system.image.is_some() {
+    if system.used_releases().next().is_some() || system.has_images() {
         return Ok(system);
     }
 

@@ -285,9 +285,10 @@ fn report_panics() {
             return;
         }
 
-        print_error(&match program::is_extended() {
-            true => format!("this program or grudge has panicked: {message} (at {place})"),
-            false => format!(
+        print_error(&match (program::is_extended(), grudge_workloads::users_code::running()) {
+            (true, Some(part)) => format!("your {part} has panicked: {message} (at {place})"),
+            (true, None) => format!("this program or grudge has panicked: {message} (at {place})"),
+            (false, _) => format!(
                 "this is a bug in grudge, not in the system under test: {message} (at {place}); \
                  please report it and attach the run's folder"
             ),

@@ -14,7 +14,7 @@ use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{Overrides, TestSpec, fresh_seed, open_system, warn_of_mistakes};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
-use grudge_testbed::system::{System, SystemRef, Version, is_path};
+use grudge_testbed::system::{System, SystemRef, Version, compose, is_path};
 use toml::Table;
 
 use super::heading;
@@ -248,9 +248,10 @@ impl RequestedTest {
 
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let text = fs::read_to_string(path).map_err(|error| invalid(&error))?;
-        let table: Table = text.parse().map_err(|error| invalid(&error))?;
+        let is_test = !compose::is_compose_file(path)
+            && text.parse::<Table>().map_err(|error| invalid(&error))?.contains_key("system");
 
-        if !table.contains_key("system") {
+        if !is_test {
             let system = System::parse(path, &text)?;
             warn_of_mistakes(&system, None);
             return Ok(RequestedTest::System(SystemRef::Described(Box::new(system))));

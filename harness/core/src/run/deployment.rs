@@ -100,6 +100,7 @@ impl Deployment {
         match self {
             Deployment::Namespaces => {
                 let cluster = Cluster::up(spec).await.map_err(anyhow::Error::from)?;
+                cluster.follow_restart_policies().await;
                 Ok(RunningCluster::Local(Arc::new(cluster)))
             }
 

@@ -39,6 +39,7 @@ impl ManualCluster<'_> {
             let cluster_spec = session::cluster_spec(system, nodes, bugs, seed, BTreeSet::new(), &folder);
             let starting = async { Cluster::up(cluster_spec).await.map_err(|error| Failure::Harness(error.into())) };
             let cluster = session::up(starting, &mut stop).await?;
+            cluster.follow_restart_policies().await;
 
             let leader = cluster.leader().await.map(|leader| leader.name);
             ready(cluster.nodes(), leader.as_deref());

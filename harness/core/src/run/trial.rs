@@ -117,7 +117,10 @@ impl ClientTrial {
             versions: self.system().and_then(|system| system.versions),
             ..Options::default()
         };
-        let binding = ClientBinding::External(vec![self.workload.clone()], Arc::new(Asks::default()));
+        let with_planner = self.system().filter(|_| registry::is_planned(&self.workload)).map(System::asks);
+        let asks = with_planner.unwrap_or_else(|| Arc::new(Asks::default()));
+
+        let binding = ClientBinding::External(vec![self.workload.clone()], asks);
         registry::find(&self.workload, binding, &options).map_err(|error| Failure::BadArguments(error.to_string()))
     }
 

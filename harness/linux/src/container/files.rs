@@ -259,7 +259,16 @@ pub(super) fn bind_with_mounts(from: &Path, place: &Path) -> io::Result<()> {
 
 pub(super) fn bind_read_only(from: &Path, place: &Path) -> io::Result<()> {
     bind_with_mounts(from, place)?;
+    make_read_only(place)
+}
 
+/// Mounts an empty folder in memory, to which all users can write.
+pub(super) fn mount_memory(place: &Path) -> io::Result<()> {
+    Ok(mount(Some("tmpfs"), place, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, NOTHING)?)
+}
+
+/// Forbids changes through the mount at that place.
+pub(super) fn make_read_only(place: &Path) -> io::Result<()> {
     // The flags that the machine has set cannot be cleared.
     let locked = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     let kept = MsFlags::from_bits_truncate(statvfs(place)?.flags().bits()) & locked;

@@ -40,6 +40,21 @@ pub struct Image {
     pub layer: PathBuf,
     /// Files and folders of the machine that the node can read.
     pub shown: Vec<PathBuf>,
+    /// What replaces files and folders of the image, by their paths.
+    pub mounts: BTreeMap<PathBuf, Mount>,
+}
+
+/// What a node has in place of a file or folder of its image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mount {
+    /// A folder in the node's data.
+    Volume,
+    /// A folder in memory, which is empty at each start.
+    Memory,
+    /// A file or folder of the machine. The node's changes are its own.
+    Private(PathBuf),
+    /// The same, but the node cannot change it.
+    ReadOnly(PathBuf),
 }
 
 impl Image {
@@ -50,7 +65,7 @@ impl Image {
 
         let root = NewRoot(machine.scratch.join("root"));
         fs::create_dir_all(&root.0)?;
-        self.mount_overlay(machine, &root.0)?;
+        overlay_with_changes(&self.root, |store| Layer::of_root(&self.layer, store), &root.0, machine)?;
 
         // A machine empties this folder when it starts. `/tmp` stays on the disk, where images keep data by default.
         let run = Path::new("/run");
@@ -68,9 +83,15 @@ impl Image {
         root.show(&shared_memory, Path::new("/dev/shm"))?;
 
         // A folder comes before those below it.
-        for volume in &self.volumes {
-            root.show(&self.volume(volume, machine)?, volume)?;
+        let volumes = self.volumes.iter().map(|path| (path, &Mount::Volume));
+        for (path, mount) in volumes.chain(&self.mounts).collect::<BTreeMap<_, _>>() {
+            match mount {
+                Mount::Volume => root.show(&self.volume(path, machine)?, path)?,
+                Mount::Memory => files::mount_memory(&root.point(&machine.scratch, path)?)?,
+                Mount::Private(source) | Mount::ReadOnly(source) => root.show_privately(source, path, machine)?,
+            }
         }
+
         for path in &self.shown {
             if fs::read_dir(rooted::resolve(&self.root, path)?).is_ok_and(|mut entries| entries.next().is_some()) {
                 let path = path.display();
@@ -87,6 +108,16 @@ impl Image {
         if let Some(hosts) = machine.own_hosts()? {
             root.show(&hosts, Path::new(HOSTS))?;
         }
+        if let Some(name) = &machine.name {
+            let file = machine.memory().join("hostname");
+            fs::write(&file, format!("{name}\n"))?;
+            root.show(&file, Path::new("/etc/hostname"))?;
+        }
+
+        // This comes last, since other mounts may have needed a place below.
+        for (path, _) in self.mounts.iter().filter(|(_, mount)| matches!(mount, Mount::ReadOnly(_))) {
+            files::make_read_only(&rooted::resolve(&root.0, path)?)?;
+        }
 
         // Engines let every user listen on the low ports. The setting belongs to the node's network namespace.
         drop(fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"));
@@ -101,19 +132,6 @@ impl Image {
         command.envs(nix::unistd::gethostname().map(|name| ("HOSTNAME", name)));
         command.envs(&self.environment);
         command.envs(self.inherited.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
-    }
-
-    /// Mounts the image with the node's changes.
-    fn mount_overlay(&self, machine: &Machine, place: &Path) -> io::Result<()> {
-        let mount = |store: &Path| files::overlay(&self.root, &Layer::of_root(&self.layer, store), place);
-        if machine.has_disk_layer && mount(&machine.disk().join(MACHINE_FOLDER)).is_ok() {
-            return Ok(());
-        }
-
-        mount(&machine.memory()).map_err(|error| {
-            io::Error::other(format!("cannot mount an overlay of {}, which images need: {error}", self.root.display()))
-        })?;
-        if machine.has_disk_layer { files::warn_of_memory(Path::new("/")) } else { Ok(()) }
     }
 
     /// Returns the folder of a volume in the node's data. A new one gets what the image has there, as in Docker.
@@ -138,6 +156,24 @@ impl Image {
     }
 }
 
+/// Mounts a folder with the node's changes, which lie on its disk layer if it has one.
+fn overlay_with_changes(
+    folder: &Path,
+    layer_in: impl Fn(&Path) -> Layer,
+    place: &Path,
+    machine: &Machine,
+) -> io::Result<()> {
+    let mount = |store: &Path| files::overlay(folder, &layer_in(store), place);
+    if machine.has_disk_layer && mount(&machine.disk().join(MACHINE_FOLDER)).is_ok() {
+        return Ok(());
+    }
+
+    mount(&machine.memory()).map_err(|error| {
+        io::Error::other(format!("cannot mount an overlay of {}, which images need: {error}", folder.display()))
+    })?;
+    if machine.has_disk_layer { files::warn_of_memory(folder) } else { Ok(()) }
+}
+
 /// The root of a node while it is built.
 struct NewRoot(PathBuf);
 
@@ -152,6 +188,26 @@ impl NewRoot {
             File::create(&place)?;
         }
         Ok(place)
+    }
+
+    /// Shows a file or folder of the machine in a way in which the node cannot change the original.
+    fn show_privately(&self, source: &Path, path: &Path, machine: &Machine) -> io::Result<()> {
+        if source.is_dir() {
+            return overlay_with_changes(source, |store| Layer::of(path, store), &self.point(source, path)?, machine);
+        }
+        if !source.is_file() {
+            return Err(io::Error::other(format!("cannot mount {}: it is no file or folder", source.display())));
+        }
+
+        // A single file can have no overlay. Its copy lies where no loss of power takes it, and outside the run's
+        // folder, since it may be a secret.
+        let copy = rooted::resolve(&machine.scratch.join("mounted"), path)?;
+        if !copy.exists() {
+            fs::create_dir_all(copy.parent().expect("it lies in the scratch folder"))?;
+            fs::copy(source, &copy)?;
+            finish_copy(source, &copy)?;
+        }
+        self.show(&copy, path)
     }
 
     fn show(&self, source: &Path, path: &Path) -> io::Result<()> {

@@ -65,6 +65,10 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
     // The same path, now that other file systems are mounted above it.
     let image = launch.image.as_ref();
     std::env::set_current_dir(image.map_or(&folder, |image| &image.folder))?;
+    if let Some(folder) = &launch.working_folder {
+        fs::create_dir_all(folder)?;
+        std::env::set_current_dir(folder)?;
+    }
     launch.files.iter().try_for_each(GivenFile::install)?;
 
     let user = launch.user.as_deref().or_else(|| image?.user.as_deref()).map(User::named).transpose()?;
@@ -73,13 +77,20 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
         launch.owned.iter().chain(volumes).try_for_each(|path| user.own(path))?;
     }
 
+    // Under an engine the entry point is process 1, so scripts log through `/proc/1/fd/1`. Only its own user may do so.
+    let mut other_user = user.clone().filter(|user| !user.is_root());
+    if let Some(user) = other_user.take_if(|user| image.is_some() && launch.machine.is_some() && user.is_mapped()) {
+        user.assume()?;
+        prctl::set_dumpable(true)?;
+    }
+
     let logs = LogFiles::at_their_end(launch.logs.clone());
     let start = |line: &Vec<String>| {
         let mut command = Command::new(&line[0]);
         if let Some(image) = image {
             image.set_environment(&mut command, user.as_ref().map_or(Path::new("/root"), User::home));
         }
-        if let Some(user) = user.clone().filter(|user| !user.is_root()) {
+        if let Some(user) = other_user.clone() {
             // SAFETY: this process has one thread, so its child may allocate.
             unsafe { command.pre_exec(move || user.assume()) };
         }

@@ -49,7 +49,7 @@ use tokio::runtime::Handle;
 use crate::sandbox;
 pub(crate) use files::{bind, detach};
 pub use given_files::GivenFile;
-pub use image::Image;
+pub use image::{Image, Mount};
 pub use init::run;
 pub use output::OutputCopy;
 pub use own_kills::OwnKills;
@@ -70,6 +70,8 @@ pub struct Launch {
     pub inside: Option<i32>,
     /// The image whose files and environment the commands get, instead of the machine's.
     pub image: Option<Image>,
+    /// The working folder of the commands, if it is not that of the image or of this process.
+    pub working_folder: Option<PathBuf>,
     /// Files that are written first.
     pub files: Vec<GivenFile>,
     /// The user under whom the commands run.

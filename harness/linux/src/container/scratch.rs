@@ -38,21 +38,21 @@ impl Scratch {
     }
 
     /// Lets all processes of the sandbox resolve the names of these nodes: a node may send clients to another by name.
-    /// Returns a file of hosts(5) for the nodes themselves.
-    pub fn publish_names(&mut self, nodes: &[(String, IpAddr)]) -> io::Result<PathBuf> {
-        let lines: String = nodes.iter().map(|(name, address)| format!("{address} {name}\n")).collect();
-        let of_nodes = self.folder.join("hosts");
-        fs::write(&of_nodes, format!("127.0.0.1 localhost\n{lines}"))?;
-
+    pub fn publish_names(&mut self, nodes: &[(String, IpAddr)]) -> io::Result<()> {
         // Outside a sandbox, the mount would change the names of the whole machine.
         if sandbox::is_entered() {
             let of_clients = self.folder.join("hosts-of-clients");
-            fs::write(&of_clients, [lines.into_bytes(), fs::read(HOSTS)?].concat())?;
+            fs::write(&of_clients, [host_lines(nodes).into_bytes(), fs::read(HOSTS)?].concat())?;
             bind(&of_clients, Path::new(HOSTS))?;
             self.covers_hosts = true;
         }
-        Ok(of_nodes)
+        Ok(())
     }
+}
+
+/// Formats names as lines of hosts(5).
+fn host_lines(names: &[(String, IpAddr)]) -> String {
+    names.iter().map(|(name, address)| format!("{address} {name}\n")).collect()
 }
 
 impl Drop for Scratch {
@@ -70,6 +70,16 @@ impl Drop for Scratch {
 }
 
 impl Machine {
+    /// Gives it a host name of its own, and the only other names that it resolves.
+    pub fn set_names(&mut self, own: String, known: &[(String, IpAddr)]) -> io::Result<()> {
+        let hosts = self.scratch.join("hosts");
+        fs::write(&hosts, format!("127.0.0.1 localhost\n{}", host_lines(known)))?;
+
+        self.name = Some(own);
+        self.hosts = Some(hosts);
+        Ok(())
+    }
+
     /// Returns the folder at which the disk layer shows the node's folder.
     pub fn disk(&self) -> PathBuf {
         self.scratch.join("disk")

@@ -92,6 +92,10 @@ impl User {
         self.uid == 0
     }
 
+    pub(super) fn is_mapped(&self) -> bool {
+        self.mapped
+    }
+
     pub(super) fn home(&self) -> &Path {
         &self.home
     }

@@ -46,6 +46,11 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
         None => counted(spec.nodes, "node"),
     });
 
+    for role in system.iter().flat_map(|system| system.named_roles(spec.nodes)).filter(|role| !role.nodes.is_empty()) {
+        let nodes: Vec<String> = role.nodes.iter().map(|node| format!("n{}", node + 1)).collect();
+        facts.push(format!("{} ran on {}", code(&role.name), nodes.join(", ")));
+    }
+
     // An empty value leaves the system's own default.
     let parameters = if environment.parameters.is_empty() { &spec.parameters } else { &environment.parameters };
     let settings = parameters.iter().filter(|(_, value)| !value.0.is_empty());
@@ -95,6 +100,8 @@ fn start(run: &FailedRun<'_>, system: &System) -> Option<String> {
 
     let block = fenced("sh", &plain(&scripts));
     let block = match addresses[..] {
+        // The services of an application are not alike.
+        _ if system.fixed_size().is_some() => block,
         [_, _, ..] if !scripts.contains(&addresses[0].to_string()) => {
             format!("{block}\n\nThe other nodes were started alike.")
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use grudge_linux::disk::DiskError;
 use grudge_linux::net::{MAX_NODES, NetError};
+use grudge_linux::sandbox;
 use thiserror::Error;
 
 use super::log_text::readable;
@@ -88,7 +89,7 @@ pub enum ClusterError {
     /// A node exited before the cluster was ready.
     #[error(
         "{node} exited during its start ({status}){hint}; its log ends with:\n{log}",
-        hint = hint(status),
+        hint = hint(status, log),
         log = indented(log)
     )]
     Died {
@@ -143,9 +144,17 @@ pub enum HostError {
     },
 }
 
-/// Returns a likely reason for an exit without an error.
-fn hint(status: &str) -> &'static str {
-    if status.starts_with("exit code 0") { ", as a daemon does: start it in the foreground" } else { "" }
+/// Returns a likely reason for an exit.
+fn hint(status: &str, log: &[String]) -> &'static str {
+    let changes_user = |line: &String| ["chown", "gosu", "su-exec", "setpriv"].iter().any(|tool| line.contains(tool));
+
+    if status.starts_with("exit code 0") {
+        ", as a daemon does: start it in the foreground, or give a job `once = true`"
+    } else if !sandbox::has_all_users() && log.iter().any(changes_user) {
+        ", perhaps since only root can change users: set `user` to the one that it would change to"
+    } else {
+        ""
+    }
 }
 
 /// Indents the lines of a log, to stand below a sentence.

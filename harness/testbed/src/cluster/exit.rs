@@ -153,6 +153,11 @@ impl Excuses {
     }
 }
 
+/// Returns the code with which a program has chosen to exit; none if a signal has ended it.
+pub(super) fn own_exit_code(status: ExitStatus) -> Option<i32> {
+    status.code().filter(|_| deadly_signal(status).is_none())
+}
+
 /// Returns the signal that has ended a process, or the server below its start script.
 fn deadly_signal(status: ExitStatus) -> Option<Signal> {
     let number = status.signal().or_else(|| Some(status.code()? - SIGNAL_EXIT_BASE))?;

@@ -1,4 +1,4 @@
-//! The first start of a cluster: its nodes together or one by one, their `join`, and the `setup`.
+//! The first start of a cluster: its nodes together, one by one or as services, their `join`, and the `setup`.
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use tokio::time::{Instant, sleep};
 
 use super::process::NodeProcess;
 use super::start::NodeStart;
-use super::{ClusterError, ClusterSpec, NodeObserver, ready};
+use super::{ClusterError, ClusterSpec, NodeObserver, ready, services};
 
-/// Pause before a `join` or `setup` that has failed is repeated.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// Pause before a command that has failed is repeated.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A node with all that it needs to start.
 pub(super) struct PlannedNode {
@@ -22,10 +22,23 @@ pub(super) struct PlannedNode {
     pub machine: Machine,
 }
 
+impl PlannedNode {
+    pub(super) async fn start(
+        self,
+        net: Option<&Net>,
+        observer: &NodeObserver,
+        start_timeout: Duration,
+    ) -> Result<NodeProcess, ClusterError> {
+        let network = net.map(|net| net.namespace(self.start.node.index())).transpose()?;
+        NodeProcess::start(self.start, network, self.machine, self.disk, start_timeout, observer).await
+    }
+}
+
 /// Starts the nodes and waits until the cluster serves. Each process is added to `started`, also if a later one fails.
 pub(super) async fn form(
     spec: &ClusterSpec,
-    nodes: Vec<PlannedNode>,
+    mut nodes: Vec<PlannedNode>,
+    mut jobs: Vec<PlannedNode>,
     net: Option<&Net>,
     observer: &NodeObserver,
     started: &mut Vec<NodeProcess>,
@@ -35,16 +48,17 @@ pub(super) async fn form(
     let setup = nodes[0].start.setup.clone();
     let joins: Vec<_> = nodes.iter().map(|node| node.start.join.clone()).collect();
 
-    let mut starts = nodes.into_iter().enumerate().map(|(index, PlannedNode { start, disk, machine })| async move {
-        let network = net.map(|net| net.namespace(index)).transpose()?;
-        NodeProcess::start(start, network, machine, disk, start_timeout, observer).await
-    });
-
     let batch_size = if spec.system.one_by_one { 1 } else { count };
     while started.len() < count {
         let first = started.len();
-        for process in join_all(starts.by_ref().take(batch_size)).await {
-            started.push(process?);
+        let batch = nodes.drain(..batch_size);
+
+        if spec.system.has_services() {
+            services::start(batch.collect(), std::mem::take(&mut jobs), net, observer, start_timeout, started).await?;
+        } else {
+            for process in join_all(batch.map(|node| node.start(net, observer, start_timeout))).await {
+                started.push(process?);
+            }
         }
 
         for (process, join) in started.iter().zip(&joins).skip(first) {

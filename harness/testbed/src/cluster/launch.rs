@@ -189,7 +189,9 @@ impl Launcher {
         let program = &self.start.programs[&release];
         let simulated_node = simulation::is_inside().then(|| self.start.node.index());
         let image = program.image.clone();
-        let mut command = container::command(&Launch { predecessors, image, simulated_node, ..launch.clone() })?;
+        let working_folder = self.start.service.working_folder.clone();
+        let complete = Launch { predecessors, image, working_folder, simulated_node, ..launch.clone() };
+        let mut command = container::command(&complete)?;
 
         // Files that a program writes to its working folder, like the report of a JVM that has crashed, belong to the
         // run.

@@ -30,6 +30,7 @@ pub mod ready;
 pub mod recorder;
 pub(crate) mod role_poll;
 pub(crate) mod roles;
+mod services;
 mod shared_state;
 mod spec;
 pub(crate) mod start;
@@ -132,7 +133,8 @@ impl Cluster {
             return Err(ClusterError::Size(spec.nodes));
         }
 
-        let mut starts = starts(&spec, &node_locations(&spec)?)?;
+        let locations = node_locations(&spec)?;
+        let mut starts = starts(&spec, &locations)?;
         let mut ports = ReservedPorts::default();
 
         // Without a network of their own, nodes differ by their ports.
@@ -159,19 +161,21 @@ impl Cluster {
         }
 
         let mut scratch = scratch(&folder(&spec.dir)?)?;
-        let addresses: Vec<_> = observer.nodes().iter().map(|node| (node.name.clone(), node.address)).collect();
-        let hosts = scratch.publish_names(&addresses);
-        let hosts = hosts.map_err(|cause| ClusterError::Folder { path: PathBuf::from("/etc/hosts"), cause })?;
-
         let nodes = join_all(starts.into_iter().map(|start| plan(start, &scratch, &spec.prepare))).await;
         let mut nodes = nodes.into_iter().collect::<Result<Vec<PlannedNode>, _>>()?;
-        for PlannedNode { start, machine, .. } in &mut nodes {
-            machine.name = Some(start.node.name.clone());
-            machine.hosts = Some(hosts.clone());
+
+        let mut jobs = Vec::new();
+        for job in spec.system.jobs() {
+            let start = start::of_job(&spec, job, &locations)?;
+            start.make_folders()?;
+            jobs.push(plan(start, &scratch, &BTreeSet::new()).await?);
         }
 
+        publish_names(&spec.system, observer.nodes(), &mut scratch, nodes.iter_mut().chain(&mut jobs))
+            .map_err(|cause| ClusterError::Folder { path: PathBuf::from("/etc/hosts"), cause })?;
+
         let mut processes = Vec::new();
-        if let Err(error) = formation::form(&spec, nodes, net.as_ref(), &observer, &mut processes).await {
+        if let Err(error) = formation::form(&spec, nodes, jobs, net.as_ref(), &observer, &mut processes).await {
             kill_all(&processes).await;
             return Err(error);
         }
@@ -360,6 +364,30 @@ fn observer_of(starts: &[NodeStart], built_in: bool, connect: &Arc<dyn Connect>)
         mask: starts.first().map(|start| start.mask.clone()).unwrap_or_default(),
         events: starts.iter().filter(|_| built_in).map(|start| start.events.clone()).collect(),
     }
+}
+
+/// Gives each machine its host name, and lets it and the clients resolve the names of the nodes.
+fn publish_names<'a>(
+    system: &System,
+    nodes: &[Node],
+    scratch: &mut Scratch,
+    planned: impl Iterator<Item = &'a mut PlannedNode>,
+) -> std::io::Result<()> {
+    let addresses: Vec<_> = nodes.iter().map(|node| (node.name.clone(), node.address)).collect();
+    scratch.publish_names(&system.host_names(&addresses, &BTreeSet::new()))?;
+
+    for PlannedNode { start: NodeStart { node, service, .. }, machine, .. } in planned {
+        let name = service.host_name.as_ref().unwrap_or(&node.name);
+        let mut known = system.host_names(&addresses, &service.networks);
+
+        // Several nodes may have this name, and a job is in no list. Each must find its own address under it.
+        let own = (name.clone(), node.address);
+        if known.iter().find(|(other, _)| other == name) != Some(&own) {
+            known.insert(0, own);
+        }
+        machine.set_names(name.clone(), &known)?;
+    }
+    Ok(())
 }
 
 /// Creates the folder in memory for the machines of the nodes, below `parent`.

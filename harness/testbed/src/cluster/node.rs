@@ -19,6 +19,11 @@ pub struct Node {
 }
 
 impl Node {
+    /// Returns false for a node that nobody calls, such as a worker. It may end when it has done its work.
+    pub(crate) fn has_client_port(&self) -> bool {
+        self.client_address.port() != 0
+    }
+
     /// Returns its place among the nodes, from 0.
     pub(crate) fn index(&self) -> usize {
         usize::try_from(self.id.0 - 1).expect("a cluster has few nodes")

@@ -21,13 +21,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::call::Caller;
-use super::exit::{Excuses, ExitCause, Killers};
+use super::exit::{Excuses, ExitCause, Killers, own_exit_code};
 use super::launch::{DiskContent, Launcher, Streams};
 use super::node::{Crash, Node};
 use super::start::{NodeStart, Program, ReleaseAge};
 use super::tail::{last_lines, last_words};
 use super::{ClusterError, NodeObserver};
-use crate::system::SecretMask;
+use crate::system::{RestartPolicy, SecretMask};
 
 /// The crashes of a cluster, in the order in which they were noticed.
 pub(crate) type Crashes = Arc<Mutex<Vec<Crash>>>;
@@ -63,10 +63,11 @@ pub(crate) struct IncarnationHandle {
     /// The node's name.
     pub node: String,
     pub client_address: SocketAddr,
+    pub began: Instant,
     container: Container,
     /// Set before the harness kills it; an exit without it is a crash.
     killed: Arc<AtomicBool>,
-    /// Set when it has exited during a fault that may be the reason.
+    /// Set when it has exited under its restart policy, or during a fault that may be the reason.
     exit_tolerated: Arc<AtomicBool>,
     ended: watch::Receiver<Option<ExitStatus>>,
 }
@@ -322,6 +323,14 @@ impl NodeProcess {
         self.incarnation.0.exit_was_tolerated()
     }
 
+    /// Returns true if the present incarnation has ended in a way that its role allows at any time.
+    pub(crate) fn has_exited_by_design(&self) -> bool {
+        let code = self.ended().and_then(own_exit_code);
+        code.is_some_and(|code| {
+            self.launcher.start.service.restart.covers(code) || (code == 0 && !self.node.has_client_port())
+        })
+    }
+
     /// Sets the additional arguments of the next incarnations.
     pub(crate) fn set_arguments(&mut self, arguments: Vec<String>) {
         self.next.arguments = arguments;
@@ -392,6 +401,8 @@ impl Incarnation {
             exit_tolerated: Arc::clone(&exit_tolerated),
             excuses: Arc::clone(excuses),
             own_kills: launcher.own_kills.clone(),
+            restart: launcher.start.service.restart,
+            may_complete: !node.has_client_port(),
             exit_sender,
         };
         tasks::spawn(supervisor.watch(started));
@@ -399,6 +410,7 @@ impl Incarnation {
         Ok(Incarnation(IncarnationHandle {
             node: node.name.clone(),
             client_address: node.client_address,
+            began: Instant::now(),
             container,
             killed,
             exit_tolerated,
@@ -419,6 +431,8 @@ struct Supervisor {
     exit_tolerated: Arc<AtomicBool>,
     excuses: Arc<Mutex<Excuses>>,
     own_kills: OwnKills,
+    restart: RestartPolicy,
+    may_complete: bool,
     exit_sender: watch::Sender<Option<ExitStatus>>,
 }
 
@@ -436,8 +450,11 @@ impl Supervisor {
         let by_node = simulation::is_inside() || self.own_kills.explains(status);
         let killers = Killers { harness: self.killed.load(Ordering::SeqCst), node: by_node };
         let cause = lock(&self.excuses).cause(status, killers, Instant::now().into_std());
+        let is_restarted = own_exit_code(status).is_some_and(|code| self.restart.covers(code));
         match cause {
             ExitCause::Harness => {}
+            ExitCause::Crash if is_restarted => self.exit_tolerated.store(true, Ordering::SeqCst),
+            ExitCause::Crash if self.may_complete && status.success() => tracing::warn!("{} has completed", self.node),
             ExitCause::Fault => self.exit_tolerated.store(true, Ordering::SeqCst),
             ExitCause::Outsider => self.record(Crash { killed: true, ..self.crash(status, first) }),
             ExitCause::Damage(damage) => self.record(Crash { after: Some(damage), ..self.crash(status, first) }),

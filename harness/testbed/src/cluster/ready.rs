@@ -36,6 +36,11 @@ pub(super) fn no_crash(observer: &NodeObserver) -> Result<(), ClusterError> {
     if let Some(words) = last_words.filter(|words| !log.iter().any(|line| line.contains(&words.line))) {
         log.splice(..0, [words.to_string(), "…".to_owned()]);
     }
+
+    // The author of an application knows its services, and not the numbers of their nodes.
+    let index = observer.nodes().iter().position(|other| other.name == node);
+    let role = observer.roles.iter().find(|role| index.is_some_and(|index| role.nodes.contains(&index)));
+    let node = role.map_or_else(|| node.clone(), |role| format!("{node} of `{}`", role.name));
     Err(ClusterError::Died { node, status, log })
 }
 

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 use super::node::Node;
 use super::spec::ClusterSpec;
 use super::{ClusterError, assertions};
-use crate::system::{BackupProcedure, NodeCall, NodeContext, SecretMask, System, SystemAction, Version};
+use crate::system::{
+    BackupProcedure, NodeCall, NodeContext, NodeRole, SecretMask, Service, System, SystemAction, Version,
+};
 
 /// The files of the harness in a node's folder.
 const LOG: &str = "log";
@@ -80,6 +82,7 @@ pub struct NodeStart {
     pub join: Vec<String>,
     pub setup: Vec<String>,
     pub user: Option<String>,
+    pub service: Service,
     /// Other files and folders to which it writes logs.
     pub logs: Vec<PathBuf>,
     /// The paths of those `files` that contain a secret.
@@ -120,11 +123,26 @@ pub(crate) fn starts(spec: &ClusterSpec, locations: &[NodeLocation]) -> Result<V
     let addresses: Vec<Ipv4Addr> = locations.iter().map(|location| location.address).collect();
     let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
     let numbered = locations.iter().zip(1..);
-    numbered.map(|(location, id)| start(spec, location, NodeId(id), &addresses, rng.random())).collect()
+    let of_node =
+        |(location, id)| start(spec, &spec.system.with_roles_of(id), location, NodeId(id), &addresses, rng.random());
+    numbered.map(of_node).collect()
+}
+
+/// Returns the start of a job. It has files of its own, and borrows the address of the first node.
+pub(super) fn of_job(spec: &ClusterSpec, job: &NodeRole, nodes: &[NodeLocation]) -> Result<NodeStart, ClusterError> {
+    let name = job.name.as_deref().unwrap_or_default();
+    let addresses: Vec<Ipv4Addr> = nodes.iter().map(|location| location.address).collect();
+    let folder = folder(&spec.dir.join("jobs").join(name))?;
+    let location = NodeLocation { address: addresses[0], grudge: nodes[0].grudge.clone(), folder };
+
+    let mut start = start(spec, &spec.system.of_roles([job]), &location, NodeId(1), &addresses, spec.seed)?;
+    start.node.name = format!("job-{name}");
+    Ok(start)
 }
 
 fn start(
     spec: &ClusterSpec,
+    system: &System,
     location: &NodeLocation,
     id: NodeId,
     addresses: &[Ipv4Addr],
@@ -136,13 +154,12 @@ fn start(
     let context =
         NodeContext { grudge, id: id.0, addresses, home: folder, data: &data, events: &events, seed, bugs: &spec.bugs };
 
-    let system = spec.system.of_node(id.0);
     let client_address = SocketAddr::from((*address, system.client_port));
 
-    let mut programs = BTreeMap::from([(ReleaseAge::Own, program(&system, spec, &context)?)]);
+    let mut programs = BTreeMap::from([(ReleaseAge::Own, program(system, system, spec, &context)?)]);
     for (age, release) in [(ReleaseAge::Older, &system.downgrade), (ReleaseAge::Newer, &system.upgrade)] {
         if let Some(release) = release {
-            programs.insert(age, program(&system.of_release(release), spec, &context)?);
+            programs.insert(age, program(&system.of_release(release), system, spec, &context)?);
         }
     }
     let actions = system.actions.iter().map(|(name, action)| (name.clone(), system.action_of(action, &context)));
@@ -163,6 +180,7 @@ fn start(
         join: line_if(id.0 > 1, &system.join),
         setup: line_if(id.0 == 1, &system.setup),
         user: system.node_user(),
+        service: system.service(&context)?,
         logs: system.log_files(&context),
         secret_files: system.secret_files(&context),
         files: system.files(&context),
@@ -173,7 +191,13 @@ fn start(
     })
 }
 
-fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Result<Program, ClusterError> {
+/// Returns what a node runs in the release of `system`. It begins in that of `first`.
+fn program(
+    system: &System,
+    first: &System,
+    spec: &ClusterSpec,
+    context: &NodeContext<'_>,
+) -> Result<Program, ClusterError> {
     let mut env = system.environment(context);
     env.extend(spec.env.clone());
     if simulation::is_inside() {
@@ -201,7 +225,7 @@ fn program(system: &System, spec: &ClusterSpec, context: &NodeContext<'_>) -> Re
     // A tag need not be the version that the program in the image reports.
     let inherited = env.keys().cloned().chain([assertions::VARIABLE.to_owned()]).collect();
     let line = system.line_in(&image, context)?;
-    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, &spec.system, inherited)) })
+    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, first, inherited)) })
 }
 
 /// Creates a folder of the run if it is missing, and returns its canonical path.

@@ -209,6 +209,8 @@ impl Cluster {
         ends.extend(restarted.map(|recovery| Ok(recovery?.into_proof(self).timed_from(decided))));
 
         let receipts = join_all(ends.into_iter().map(|proof| async { proof?.receipt().await })).await;
+        self.await_end_of_restarts().await;
+
         released?;
         receipts.into_iter().collect()
     }

@@ -50,7 +50,8 @@ impl ClusterState {
 
             // A watcher restarts its node under the cluster's lock, so it is not aborted in the middle of that.
             let watchers = self.attachments.get_or_default::<Watchers>();
-            if let Some(earlier) = watchers.0.insert(*node, tasks::spawn(watcher.run())) {
+            let task = tasks::spawn(watcher.run("just after a fault that may be the reason"));
+            if let Some(earlier) = watchers.0.insert(*node, task) {
                 earlier.abort();
             }
         }
@@ -60,14 +61,14 @@ impl ClusterState {
 }
 
 /// The wait for the exit of one incarnation.
-struct Watcher {
-    node: usize,
-    incarnation: IncarnationHandle,
-    cluster: SharedState,
+pub(super) struct Watcher {
+    pub node: usize,
+    pub incarnation: IncarnationHandle,
+    pub cluster: SharedState,
 }
 
 impl Watcher {
-    async fn run(self) {
+    pub(super) async fn run(self, occasion: &'static str) {
         let status = describe_exit(self.incarnation.reaped().await);
         let Ok(mut state) = self.cluster.lock().await else { return };
         if !self.must_restart(&state) {
@@ -75,11 +76,11 @@ impl Watcher {
         }
 
         let node = self.incarnation.node.clone();
-        tracing::warn!("{node} exited ({status}) just after a fault that may be the reason, and is started again");
+        tracing::warn!("{node} exited ({status}) {occasion}, and is started again");
 
         // The node stays down by the harness's failure, which must not be held against the system.
         if let Err(error) = state.restart(&[self.node]).await {
-            let after = Some(format!("a fault had ended, and grudge could not start it again ({error})"));
+            let after = Some(format!("its exit was excused, and grudge could not start it again ({error})"));
             let crash = Crash { node, status, signal: None, killed: false, after, log: Vec::new(), last_words: None };
             state.crashes.lock().expect("the mutex is not poisoned").push(crash);
         }

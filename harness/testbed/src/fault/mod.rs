@@ -26,6 +26,7 @@ mod proof;
 pub(crate) mod receipt;
 mod recovery;
 mod replacement;
+mod restart_policy;
 mod shutdown;
 pub mod simulation;
 pub mod targets;

@@ -231,7 +231,9 @@ pub(super) async fn await_death(process: &NodeProcess, fault: &str) -> Result<Pr
     let status = timeout(SIGNAL_TIMEOUT, process.reaped())
         .await
         .map_err(|_| no_receipt(format!("{name} is still running {SIGNAL_TIMEOUT:?} after SIGKILL")))?;
-    if status.signal() != Some(Signal::SIGKILL as i32) {
+
+    // A node that has just exited as it may is down all the same, and the fault keeps it so.
+    if status.signal() != Some(Signal::SIGKILL as i32) && !process.has_exited_by_design() {
         return Err(no_receipt(format!("{name} did not end by SIGKILL: {}", describe_exit(status))));
     }
 
@@ -254,7 +256,8 @@ pub(super) async fn end(process: &NodeProcess, fault: &str) -> Result<(), FaultE
 pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Result<ProcessState, FaultError> {
     let name = &process.node;
     tokio::select! {
-        status = process.reaped() => {
+        // A node without a port may have done its work already.
+        status = process.reaped(), if process.client_address.port() != 0 => {
             Err(FaultError::no_receipt(fault, format!("{name} exited during its restart: {}", describe_exit(status))))
         }
         () = connectable(process) => Ok(ProcessState { node: name.clone(), pid: process.pid().as_raw(), threads: 1 }),
@@ -265,6 +268,10 @@ pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Resul
 async fn connectable(process: &IncarnationHandle) {
     let pid = process.pid();
     let address = process.client_address;
+    if address.port() == 0 {
+        return;
+    }
+
     if simulation::is_inside() {
         while !matches!(simulation::ask(&Request::Listens(address)), Ok(true)) {
             sleep(CONNECT_INTERVAL).await;

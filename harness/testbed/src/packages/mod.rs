@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use archive::Archive;
 use debian::DebianPackages;
+pub(crate) use image::HealthCheck;
 pub use image::ImageName;
 pub(crate) use image::UnpackedImage;
 use pin::Pin;

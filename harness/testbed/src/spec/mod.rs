@@ -154,8 +154,9 @@ impl TestSpec {
         });
         let mut spec: TestSpec = read.map_err(|error| invalid(&error))?;
 
-        if let SystemRef::Described(system) = &spec.system {
-            system.check_keys().map_err(|mistake| invalid(&mistake.with_line_in(text)))?;
+        if let SystemRef::Described(system) = &mut spec.system {
+            let checked = system.expand_short_forms().and_then(|()| system.check_keys());
+            checked.map_err(|mistake| invalid(&mistake.with_line_in(text)))?;
         }
         if let Some(folder) = folder {
             spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;

@@ -7,9 +7,9 @@ use grudge_workloads::workload::Workload;
 
 use super::{TestSpec, to_std};
 use crate::console::exit::Failure;
-use crate::fault::{self, BackendKind, Fault};
+use crate::fault::{self, BackendKind, Fault, PartitionFault, PartitionShape};
 use crate::nemesis::episodes::Outline;
-use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery};
+use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step};
 use crate::system::{Release, System, SystemError, own_fault};
 
 /// A test whose system exists, and has the parameters and releases that the test chooses.
@@ -59,7 +59,7 @@ impl ResolvedTest<'_> {
             return Err(system.unusable(cause).into());
         }
 
-        if !backend.has_local_processes() && system.image.is_some() {
+        if !backend.has_local_processes() && system.has_images() {
             return Err(system.unusable(format!("an `image` {}", backend.lacks_it())).into());
         }
 
@@ -99,7 +99,7 @@ impl ResolvedTest<'_> {
             choice.check(backend, protocol).map_err(Failure::BadArguments)?;
         }
 
-        for step in &spec.script {
+        for step in script(spec, Some(&self.system)) {
             step.check(backend, protocol, &nodes).map_err(Failure::BadArguments)?;
         }
 
@@ -153,7 +153,11 @@ impl ResolvedTest<'_> {
                 ));
             }
 
-            if let Some(role) = fault.role().filter(|role| !names.contains(role)) {
+            let named = match &fault {
+                Fault::Partition(PartitionFault(PartitionShape::Between(link))) => link.roles().to_vec(),
+                _ => Vec::from_iter(fault.role()),
+            };
+            if let Some(role) = named.into_iter().find(|role| !names.contains(role)) {
                 let known = if names.is_empty() { "no node has one".to_owned() } else { names.join(", ") };
                 return Err(format!(
                     "fault `{}`: `{role}` is not the name of a role ({known}); the other targets are {}",
@@ -206,7 +210,7 @@ pub(super) fn scheduler(
     leaders: LeaderDiscovery,
 ) -> FaultScheduler {
     if !spec.script.is_empty() {
-        return FaultScheduler::scripted(&spec.script);
+        return FaultScheduler::scripted(&script(spec, system));
     }
 
     let info = spec.workload_info();
@@ -218,6 +222,23 @@ pub(super) fn scheduler(
     let generator = FaultGenerator::new(spec.seed, &menu(spec, system), protocol, leaders).with_locks(takes_locks);
     let generator = generator.with_nodes(spec.nodes).with_episodes(spec.seed, outline);
     FaultScheduler::planned(generator.with_times(spec.fault_gap, spec.fault_hold).with_detection(detection))
+}
+
+/// Returns the script of a test, with the nodes of each role that a fault of packets names among its peers.
+fn script(spec: &TestSpec, system: Option<&System>) -> Vec<Step> {
+    let roles = system.map(|system| system.named_roles(spec.nodes)).unwrap_or_default();
+    let nodes_of = |peer: &String| match roles.iter().find(|role| role.name == *peer && !role.nodes.is_empty()) {
+        Some(role) => role.nodes.iter().map(|node| format!("n{}", node + 1)).collect(),
+        None => vec![peer.clone()],
+    };
+
+    let mut script = spec.script.clone();
+    for step in &mut script {
+        if let Fault::Packets(fault) = &mut step.fault {
+            fault.peers = fault.peers.iter().flat_map(nodes_of).collect();
+        }
+    }
+    script
 }
 
 /// Returns the entries from which random faults are drawn.

@@ -9,8 +9,10 @@ use grudge_nodes::kind;
 use grudge_nodes::replica::NodeId;
 use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_workloads::client_binding::ClientBinding;
+use grudge_workloads::planned::{self, Planner};
 use grudge_workloads::registry;
 
+use super::planner::PlannerProcess;
 use super::{Mistake, System};
 use crate::console::exit::Failure;
 
@@ -101,6 +103,7 @@ impl System {
         Arc::new(RoleQuery {
             inner,
             access: self.access(),
+            planner: self.has_client_program().then(|| Arc::new(PlannerProcess::of(self)) as _),
             without_clients: unused.map(|id| NodeId(id).to_string()).collect(),
         })
     }
@@ -150,7 +153,8 @@ impl System {
             return invalid(&["settings"], "`settings` can only be used with a built-in `replica`");
         }
 
-        let known: Vec<&str> = registry::all().map(|entry| entry.name).collect();
+        let known: Vec<&str> =
+            registry::all().map(|entry| entry.name).chain(has_program.then_some(planned::NAME)).collect();
         if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
         {
             let sentence = format!("unknown workload `{unknown}`; the workloads are {}", known.join(", "));
@@ -175,7 +179,8 @@ impl System {
 struct RoleQuery {
     inner: Arc<dyn Connect>,
     access: Arc<Access>,
-    /// Nodes that need not speak the clients' protocol: they are ready when their port is open.
+    planner: Option<Arc<dyn Planner>>,
+    /// Nodes that need not speak the clients' protocol: they are ready when their port is open, if they have one.
     without_clients: Vec<String>,
 }
 
@@ -187,13 +192,17 @@ impl Connect for RoleQuery {
 
     async fn role(&self, target: &Target) -> Result<Role, String> {
         if self.without_clients.contains(&target.node) {
-            return Asks::default().role(target).await;
+            return if target.address.port() == 0 { Ok(Role::Equal) } else { Asks::default().role(target).await };
         }
         self.inner.role(&Target { access: Arc::clone(&self.access), ..target.clone() }).await
     }
 
     fn patience(&self) -> Duration {
         self.inner.patience()
+    }
+
+    fn planner(&self) -> Option<Arc<dyn Planner>> {
+        self.planner.clone()
     }
 
     fn can(&self, f: &str) -> bool {

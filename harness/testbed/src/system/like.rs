@@ -101,7 +101,7 @@ fn drop_outdated(system: &DeTable<'_>, inherited: &mut DeTable<'_>) {
             inherited.remove(key);
         }
     }
-    if !system.contains_key("image") && !inherited.contains_key("image") {
+    if !has_images(system) && !has_images(inherited) {
         inherited.remove("shared-folders");
     }
     if system.contains_key("args") {
@@ -112,6 +112,12 @@ fn drop_outdated(system: &DeTable<'_>, inherited: &mut DeTable<'_>) {
     if system.contains_key("settings") {
         inherited.remove("promises");
     }
+}
+
+fn has_images(system: &DeTable<'_>) -> bool {
+    let roles = system.get("roles").and_then(|roles| roles.get_ref().as_array());
+    system.contains_key("image")
+        || roles.is_some_and(|all| all.iter().any(|role| role.get_ref().get("image").is_some()))
 }
 
 /// Adds the description's parameters to those of the base. A table declares one, and a plain value chooses.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use grudge_nodes::systems;
+use grudge_workloads::planned;
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, Deserializer, Error};
 
@@ -14,7 +15,7 @@ use super::like::{self, Origin};
 use super::node_context::{Substitute, substitute_plain};
 use super::source::{SourceFile, absolute_folder};
 use super::texts::NodeTexts;
-use super::{Mistake, Parameter, System, SystemError, Version, programs, shell};
+use super::{Mistake, Parameter, System, SystemError, Version, compose, programs, shell};
 use crate::store::bundled::{self, BundledFile, BundledKind};
 
 impl System {
@@ -74,9 +75,12 @@ impl System {
 
     fn parse_from(file: &Path, text: &str, from: &Origin) -> Result<System, SystemError> {
         let origin = from.enter(file).map_err(|error| invalid(file, &error))?;
-        let mut system = system(text, &origin).map_err(|error| invalid(file, &error))?;
+        let is_compose = compose::is_compose_file(file);
+        let system = if is_compose { compose::system(file, text) } else { system(text, &origin) };
+        let mut system = system.map_err(|error| invalid(file, &error))?;
 
         let refused = |mistake: Mistake| invalid(file, &mistake.with_line_in(text));
+        system.expand_short_forms().map_err(refused)?;
         system.check_keys().map_err(refused)?;
         system.check_placeholders().map_err(refused)?;
 
@@ -91,6 +95,16 @@ impl System {
         system.resolve_paths(file.parent().unwrap_or(Path::new(""))).map_err(|error| invalid(file, &error))?;
         system.source = SourceFile::of(file).ok();
         Ok(system)
+    }
+
+    /// Fills in the keys that `python` and the `count` of roles stand for.
+    pub(crate) fn expand_short_forms(&mut self) -> Result<(), Mistake> {
+        if let Some(file) = self.python.take() {
+            self.client = programs::python_client(&file);
+            self.workload = Some(planned::NAME.to_owned());
+            self.workloads.clear();
+        }
+        self.number_nodes()
     }
 
     /// Returns it in another release, if one is given.
@@ -111,17 +125,20 @@ impl System {
 
     pub(super) fn resolve_paths(&mut self, folder: &Path) -> io::Result<()> {
         let here = absolute_folder(folder)?.display().to_string();
-        if self.image.is_some() {
+        if self.has_images() {
             self.share_here();
         }
-        for folder in &mut self.shared_folders {
+
+        let mounted = self.roles.iter_mut().flat_map(|role| &mut role.mounts).flat_map(|mount| &mut mount.from);
+        for folder in self.shared_folders.iter_mut().chain(mounted) {
             *folder = Path::new(&here).join(folder.replace("{here}", &here)).display().to_string();
         }
 
         self.resolve_here_in_certificates(&here);
         self.replace_in_texts("{here}", &here, |substitute| substitute);
 
-        self.image.iter_mut().for_each(|image| image.resolve_path(Path::new(&here)));
+        let of_roles = self.roles.iter_mut().flat_map(|role| &mut role.image);
+        self.image.iter_mut().chain(of_roles).for_each(|image| image.resolve_path(Path::new(&here)));
 
         for package in self.releases.iter_mut().flat_map(|source| &mut source.from) {
             package.texts_mut().for_each(|text| *text = text.replace("{here}", &here));

@@ -171,7 +171,7 @@ impl System {
 
     /// Returns true if its nodes can run as plain processes: they talk through pipes, and need no machine of their own.
     pub fn can_run_bare(&self) -> bool {
-        self.is_maelstrom() && self.image.is_none() && self.user.is_none() && self.files.is_empty()
+        self.is_maelstrom() && !self.has_images() && self.user.is_none() && self.files.is_empty()
     }
 
     /// Checks that its nodes talk over their network, which a fault is about to disturb.

@@ -19,6 +19,7 @@
 //! | `{set:NAME}` | the value of that parameter |
 //! | `{release:version}` `{release:folder}` | the release, and the folder of its first package; nothing without one |
 //! | `{other-ip}` (in actions) | the address of another node, the next one with each attempt |
+//! | `{brace}` | an opening brace that begins no placeholder |
 //! | `{bugs}` (a whole argument) | `each-bug` for every enabled planted bug, with `{bug}` |
 //!
 //! A file with `like = "etcd"` takes every key that it omits from that system, or from another file.
@@ -29,10 +30,12 @@
 mod action;
 mod backup;
 mod client_binding;
+pub mod compose;
 mod error;
 mod fatal_lines;
 mod image;
 mod like;
+mod line_program;
 mod load;
 mod maelstrom;
 mod mistake;
@@ -42,6 +45,7 @@ mod option_secrets;
 pub mod own_fault;
 mod parameter;
 mod placeholder;
+mod planner;
 mod portable;
 mod programs;
 mod promises;
@@ -50,6 +54,7 @@ mod release_source;
 mod role;
 mod secret_mask;
 mod secrets;
+mod service;
 mod shell;
 mod source;
 mod start;
@@ -89,7 +94,9 @@ pub use client_binding::LeaderDiscovery;
 pub use error::SystemError;
 pub use fatal_lines::LinePattern;
 pub use fatal_lines::{is_runtime_report, shows_undefined_behaviour};
+pub use image::MountedPath;
 pub(crate) use like::Origin;
+pub use line_program::{LineError, LineProgram};
 pub(crate) use load::read;
 pub use maelstrom::{LatencyDistribution, Limit, Limits, MaelstromOptions, Topology};
 pub(crate) use mistake::Mistake;
@@ -104,6 +111,7 @@ pub(crate) use role::NamedRole;
 pub use role::{NodeRange, NodeRole};
 pub use secret_mask::SecretMask;
 use secrets::Secrets;
+pub use service::{RestartPolicy, Service};
 pub use source::SourceFile;
 pub use source::replace_folder;
 pub use template::SystemTemplate;
@@ -139,6 +147,9 @@ pub struct System {
     /// The command line of its own client program, if it has one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client: Vec<String>,
+    /// A file of Python with the plan of a test, in place of `client` and `workload`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub python: Option<String>,
     /// The workloads that this program supports; if absent, all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
@@ -304,6 +315,9 @@ pub struct System {
     /// The file from which it was read, by which a recorded test finds its programs in another checkout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceFile>,
+    /// What every command says about it, such as the keys of its Compose file that have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// Secrets from its file, which are never written.
     #[serde(skip)]
     pub secrets: Secrets,
@@ -395,7 +409,7 @@ impl System {
 
     /// Returns the mistakes that not every command or test meets, such as a default that an option replaces.
     pub(crate) fn latent_mistakes(&self) -> Vec<Mistake> {
-        let mut mistakes = Vec::new();
+        let mut mistakes = Vec::from_iter(self.warnings.iter().map(|warning| Mistake::new(&[], warning)));
 
         // In a file of its own, a description with a wrong placeholder is refused. One in a test file is run with it.
         mistakes.extend(self.check_placeholders().err());
@@ -430,6 +444,9 @@ impl System {
     /// It does not.
     pub fn check_nodes(&self, nodes: usize) -> Result<(), SystemError> {
         self.voter_count().map_err(|cause| self.unusable(cause))?;
+        if let Some(size) = self.fixed_size().filter(|size| *size != nodes) {
+            return Err(self.unusable(format!("its roles have {size} nodes, not {nodes}: change those in its file")));
+        }
         if nodes > 0 && !(1..=nodes as u64).any(|id| self.serves_clients(id)) {
             return Err(self.unusable(format!("none of its first {nodes} nodes serves clients: use more --nodes")));
         }

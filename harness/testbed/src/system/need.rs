@@ -39,8 +39,8 @@ impl System {
     /// Returns the first line that its `version` prints, or describes its image; none if it has neither, or the command
     /// fails.
     pub async fn installed_version(&self) -> Option<String> {
-        if self.image.is_some() {
-            return self.describe_image();
+        if self.image.is_some() || (self.has_images() && self.version.is_empty()) {
+            return self.describe_images();
         }
 
         let line = self.outside_command(&self.version);
@@ -64,7 +64,7 @@ impl System {
     /// the machine is found instead.
     pub fn check_version(&self, printed: Option<&str>) -> Result<(), SystemError> {
         // A tag need not be the version of the program in the image.
-        match self.release.as_ref().zip(printed).filter(|_| self.image.is_none()) {
+        match self.release.as_ref().zip(printed).filter(|_| !self.has_images()) {
             Some((release, printed)) if release.is_denied_by(printed) => Err(self.unusable(format!(
                 "release {release} was asked for, but the program reports `{printed}`: `path` in the release's `from` \
                  must name the folder of its programs"

@@ -22,6 +22,9 @@ const PEER: &[&str] =
 const QUESTION: &[&str] = &["here", "ip", "id"];
 const ANSWER: &[&str] = &["ip", "id"];
 
+/// Stands for an opening brace that begins no placeholder.
+pub(super) const BRACE: &str = "{brace}";
+
 /// The keys with the texts that start a node.
 const NODE_KEYS: &[&str] = &[
     "command",
@@ -80,6 +83,19 @@ impl System {
     }
 }
 
+/// Escapes all that looks like a placeholder in a text that was not written for Grudge.
+pub(super) fn literal(text: &str) -> String {
+    let mut parts = text.split('{');
+    let mut escaped = parts.next().unwrap_or_default().to_owned();
+
+    for part in parts {
+        let after_name = part.trim_start_matches(|c: char| c.is_ascii_lowercase() || c == '-');
+        let is_like_placeholder = after_name.len() < part.len() && after_name.starts_with(['}', ':']);
+        escaped.extend([if is_like_placeholder { BRACE } else { "{" }, part]);
+    }
+    escaped
+}
+
 /// Checks that a text under one of these keys has no other placeholders than the known ones.
 fn check(text: &str, known: &[&'static str], keys: &'static [&'static str]) -> Result<(), Mistake> {
     match unknown(text, known) {
@@ -119,7 +135,8 @@ fn leader_query_texts(leader: &Leader) -> impl Iterator<Item = (&String, &'stati
 /// reported.
 fn unknown<'a>(text: &'a str, known: &[&str]) -> Option<&'a str> {
     let is_script = text.contains(char::is_whitespace);
-    let names = text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$'));
+    let names =
+        text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$') && !text[*at..].starts_with(BRACE));
     let names = names.filter_map(|(at, _)| Some(text[at + 1..].split_once('}')?.0));
 
     let is_name = |name: &&str| !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '-');

@@ -1,4 +1,5 @@
-//! The client programs and scripts of the built-in systems. They are part of this binary, and run from the cache.
+//! The client programs and scripts of the built-in systems, and the package for tests in Python. They are part of this
+//! binary, and run from the cache.
 
 use std::fs;
 use std::io::Write as _;
@@ -6,23 +7,54 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use grudge_nodes::systems;
+use grudge_nodes::systems::{self, Program};
 
 use crate::packages::cache;
 
 /// What `{here}` becomes in a built-in system. It stays so in the file of a test, which then works on any machine.
 pub(super) const PLACEHOLDER: &str = "{grudge:systems}";
 
+macro_rules! python_package {
+    ($($module:literal),*) => {
+        [$(Program {
+            path: concat!("python/grudge/", $module, ".py"),
+            text: include_str!(concat!("../../python/grudge/", $module, ".py")),
+        }),*]
+    };
+}
+
+fn all() -> impl Iterator<Item = Program> {
+    let python = python_package![
+        "__init__",
+        "__main__",
+        "checks",
+        "client",
+        "generators",
+        "harness",
+        "plan",
+        "pytest_plugin",
+        "serve",
+        "states"
+    ];
+    systems::programs().chain(python)
+}
+
+/// Returns the command of the client program for a test in Python, which needs nothing installed but the interpreter.
+pub(super) fn python_client(file: &str) -> Vec<String> {
+    let file = if file.starts_with(['/', '{']) { file.to_owned() } else { format!("{{here}}/{file}") };
+    vec!["python3".to_owned(), format!("{PLACEHOLDER}/python/grudge/__main__.py"), file]
+}
+
 /// Returns the folder that stands for `nodes/systems`. Each version of the programs has its own.
 pub(super) fn folder() -> PathBuf {
-    let all: Vec<&str> = systems::programs().flat_map(|program| [program.path, program.text]).collect();
-    cache::folder("systems", env!("CARGO_PKG_VERSION"), all.join("\0").as_bytes())
+    let texts: Vec<&str> = all().flat_map(|program| [program.path, program.text]).collect();
+    cache::folder("systems", env!("CARGO_PKG_VERSION"), texts.join("\0").as_bytes())
 }
 
 /// Writes those programs that are not there.
 pub(super) fn write() -> Result<()> {
     let folder = folder();
-    for program in systems::programs() {
+    for program in all() {
         let path = folder.join(program.path);
         if fs::read(&path).ok().is_none_or(|written| written != program.text.as_bytes()) {
             replace(&path, program.text).with_context(|| cache::unwritable(&path))?;

@@ -90,7 +90,7 @@ impl System {
         for (index, source) in self.releases.iter().enumerate() {
             let wrong = |sentence: String| Mistake::new(&["releases"], sentence).in_entry(&index);
 
-            if source.versions.is_empty() || (source.from.is_empty() && self.image.is_none()) {
+            if source.versions.is_empty() || (source.from.is_empty() && !self.has_tags()) {
                 let sentence = "an entry of `[[releases]]` needs at least one of `versions`, and one of `from`";
                 return Err(wrong(sentence.to_owned()));
             }
@@ -100,7 +100,7 @@ impl System {
             source.check_pins().map_err(|why| wrong(why).in_entry(&"from"))?;
         }
 
-        let lacks_source = |version: &&Version| self.image.is_none() && self.source_of(version).is_none();
+        let lacks_source = |version: &&Version| !self.has_tags() && self.source_of(version).is_none();
         let Some(unknown) = self.used_releases().find(lacks_source) else { return Ok(()) };
 
         let listed: Vec<String> = self.listed_releases().iter().map(ToString::to_string).collect();
@@ -159,7 +159,9 @@ impl System {
     /// Checks that the releases that it uses are in the cache.
     pub(super) fn check_releases_installed(&self) -> Result<(), SystemError> {
         self.check_release_sources().map_err(|cause| self.unusable(cause))?;
-        self.unpacked_image()?;
+        for variant in self.variants() {
+            variant.unpacked_image()?;
+        }
 
         for version in self.used_releases() {
             if let Some(package) = self.packages_of(version).iter().find(|package| !package.is_installed()) {
@@ -190,6 +192,7 @@ impl System {
         }
 
         self.check_image_is_chosen()?;
+        self.check_images_are_built()?;
         for image in self.used_images() {
             image.install().with_context(|| format!("cannot install the image {image}"))?;
         }

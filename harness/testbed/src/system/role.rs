@@ -2,19 +2,28 @@
 
 use std::collections::BTreeMap;
 
+use grudge_linux::net::MAX_NODES;
 use serde::{Deserialize, Serialize};
 
-use super::{Mistake, System};
+use super::{Mistake, MountedPath, NodeCounts, RestartPolicy, System};
 use crate::console::names::distinct;
+use crate::packages::ImageName;
 
 /// The keys in which some nodes differ from their system's description.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct NodeRole {
     /// The nodes that have this role.
+    #[serde(default, skip_serializing_if = "NodeRange::is_empty")]
     pub nodes: NodeRange,
-    /// The name by which faults can target them.
+    /// In place of `nodes`: the number of its nodes, which follow those of the role before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u8>,
+    /// Set for a job, such as a migration. It has no nodes, and runs to its end while the cluster starts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub once: bool,
+    /// The name by which faults can target them, and under which all nodes and clients can reach them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Set if they have a leader of their own, as the replicas of a shard do.
@@ -27,7 +36,7 @@ pub struct NodeRole {
     pub beside: Option<Vec<String>>,
     /// Replaces its `init`.
     pub init: Option<Vec<String>>,
-    /// Replaces its `client-port`.
+    /// Replaces its `client-port`; 0 for nodes that have none.
     pub client_port: Option<u16>,
     /// False for nodes that no worker uses, such as arbiters.
     pub clients: Option<bool>,
@@ -37,15 +46,67 @@ pub struct NodeRole {
     /// Added to its `files`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
+    /// Replaces its `image`. The role then inherits none of `command`, `args`, `beside`, `init` and `user`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<ImageName>,
+    /// The command with which the user builds that image, which is then never fetched from a registry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<String>,
+    /// Replaces its `args`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub args: Option<Vec<String>>,
+    /// Replaces its `user`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The folder in which the commands of its nodes run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub working_folder: Option<String>,
+    /// Folders of the image that are part of each node's data, beside the image's own volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
+    /// Files and folders of the image that are replaced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mounts: Vec<MountedPath>,
+    /// The host name of its nodes, in place of `n1`, `n2` and so on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_name: Option<String>,
+    /// Further names of its nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
+    /// Its networks, each with the further names that it has there. Roles that share none cannot resolve each other.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub networks: BTreeMap<String, Vec<String>>,
+    /// The roles that must be ready before its first start, and the jobs that must have succeeded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
+    /// The roles that only must have been started by then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after_start: Vec<String>,
+    /// A command that succeeds once a node is ready; the health check of its own image if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<Vec<String>>,
+    /// The ports of which one is open once a node is ready; its `client-port` if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ports: Option<Vec<u16>>,
+    /// The exits after which a node is started again, and which are no crashes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestartPolicy>,
 }
 
 /// Numbers of nodes: `1`, `2-3`, or `2-` for all from the second on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeRange {
     first: u64,
     last: u64,
+}
+
+impl NodeRange {
+    /// Returns true for the default, since nodes are numbered from 1.
+    fn is_empty(&self) -> bool {
+        self.last == 0
+    }
 }
 
 impl TryFrom<String> for NodeRange {
@@ -73,6 +134,37 @@ impl From<NodeRange> for String {
 }
 
 impl System {
+    /// Gives nodes to the roles that have a `count`. Their sum is the size of the cluster.
+    pub(super) fn number_nodes(&mut self) -> Result<(), Mistake> {
+        let mut last = 0;
+        for (index, role) in self.roles.iter_mut().enumerate() {
+            let Some(count) = role.count else { continue };
+            let nodes = NodeRange { first: last + 1, last: last + u64::from(count) };
+            let wrong = |sentence: &str| Err(Mistake::new(&["roles"], sentence).in_entry(&index).in_entry(&"count"));
+
+            // A recorded test has both keys.
+            if !role.nodes.is_empty() && role.nodes != nodes {
+                return wrong("`count` and `nodes` of a role contradict each other: leave one out");
+            }
+            if count == 0 || nodes.last > MAX_NODES as u64 {
+                return wrong(&format!("each `count` must be at least 1, and their sum at most {MAX_NODES}"));
+            }
+
+            role.nodes = nodes;
+            last = nodes.last;
+        }
+
+        if let Some(size) = self.fixed_size() {
+            self.nodes = NodeCounts { usual: size, most: size };
+        }
+        Ok(())
+    }
+
+    /// Returns the only size that its cluster can have, if its roles have counts.
+    pub fn fixed_size(&self) -> Option<usize> {
+        self.roles.iter().filter_map(|role| role.count).map(usize::from).reduce(|sum, count| sum + count)
+    }
+
     pub(super) fn roles_of(&self, id: u64) -> impl DoubleEndedIterator<Item = &NodeRole> {
         self.roles.iter().filter(move |role| (role.nodes.first..=role.nodes.last).contains(&id))
     }
@@ -80,12 +172,27 @@ impl System {
     /// Returns the description as it holds for one node. Of several roles the last one wins.
     #[must_use]
     pub fn of_node(&self, id: u64) -> System {
-        let mut system = System { roles: Vec::new(), ..self.clone() };
-        for role in self.roles_of(id).cloned() {
+        System { roles: Vec::new(), ..self.of_roles(self.roles_of(id)) }
+    }
+
+    /// Returns the same, but with the node's roles, for the keys that only those have.
+    pub(crate) fn with_roles_of(&self, id: u64) -> System {
+        self.of_roles(self.roles_of(id))
+    }
+
+    /// Returns the description as it holds for a node or job with these roles, which are the only ones that it keeps.
+    pub(crate) fn of_roles<'a>(&self, roles: impl IntoIterator<Item = &'a NodeRole>) -> System {
+        let mut system = System { roles: roles.into_iter().cloned().collect(), ..self.clone() };
+        for role in system.roles.clone() {
+            if let Some(image) = role.image {
+                system.replace_image(image);
+            }
             if !role.command.is_empty() {
                 system.command = role.command;
             }
 
+            system.args = role.args.or(system.args);
+            system.user = role.user.or(system.user);
             system.beside = role.beside.unwrap_or(system.beside);
             system.init = role.init.unwrap_or(system.init);
             system.client_port = role.client_port.unwrap_or(system.client_port);
@@ -94,6 +201,20 @@ impl System {
         }
 
         system
+    }
+
+    /// Returns one description for each set of roles that a node or job can have.
+    pub(super) fn variants(&self) -> Vec<System> {
+        let nodes = self.nodes.most.clamp(1, MAX_NODES) as u64;
+        let mut sets: Vec<Vec<&NodeRole>> = (1..=nodes).map(|id| self.roles_of(id).collect()).collect();
+        sets.dedup();
+        sets.extend(self.jobs().map(|job| vec![job]));
+        sets.into_iter().map(|roles| self.of_roles(roles)).collect()
+    }
+
+    /// Returns the roles that run once.
+    pub(crate) fn jobs(&self) -> impl Iterator<Item = &NodeRole> {
+        self.roles.iter().filter(|role| role.once)
     }
 
     /// Returns true if workers use that node.
@@ -109,7 +230,7 @@ impl System {
     }
 
     /// Returns the roles with names in a cluster of so many nodes. Several entries may have one name.
-    pub(crate) fn named_roles(&self, nodes: usize) -> Vec<NamedRole> {
+    pub fn named_roles(&self, nodes: usize) -> Vec<NamedRole> {
         let names = distinct(self.roles.iter().filter_map(|role| role.name.as_deref()).collect());
         let named = |name: &str| {
             let is_it = |role: &&NodeRole| role.name.as_deref() == Some(name);
@@ -122,10 +243,14 @@ impl System {
         names.into_iter().map(named).collect()
     }
 
-    /// Checks the names of its roles.
+    /// Checks its roles.
     pub(super) fn check_roles(&self) -> Result<(), Mistake> {
         for (index, role) in self.roles.iter().enumerate() {
             let (key, sentence) = match &role.name {
+                _ if role.nodes.is_empty() != role.once => {
+                    ("once", "a role needs either `nodes` or `count`, or else `once = true`".to_owned())
+                }
+                None if role.once => ("once", "a role with `once = true` needs a `name`".to_owned()),
                 None if role.group => ("group", "a role with `group = true` needs a `name`".to_owned()),
                 Some(name) if !super::is_word(name) => {
                     ("name", format!("the name of role `{name}` must consist of letters, digits, `-` and `_`"))
@@ -134,7 +259,7 @@ impl System {
             };
             return Err(Mistake::new(&["roles"], sentence).in_entry(&index).in_entry(&key));
         }
-        Ok(())
+        self.check_services()
     }
 }
 

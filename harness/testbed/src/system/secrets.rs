@@ -14,7 +14,7 @@ use grudge_workloads::client::{Access, Leader};
 
 use super::node_context::{Substitute, substitute_plain};
 use super::texts::NodeTexts;
-use super::{SecretMask, System, SystemError, parameter, shell};
+use super::{SecretMask, System, SystemError, compose, parameter, shell};
 
 /// Parts of the names of variables and headers that hold secrets, without separators.
 const SECRET_WORDS: &[&str] = &[
@@ -45,7 +45,7 @@ impl fmt::Debug for Secrets {
 
 impl Secrets {
     /// Keeps a secret and replaces it by a placeholder.
-    fn take(&mut self, name: &str, value: &mut String) {
+    pub(super) fn take(&mut self, name: &str, value: &mut String) {
         let name: String =
             name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect();
 
@@ -85,7 +85,7 @@ impl Secrets {
 }
 
 /// Returns true if a value is a secret. Locations and values that begin with a placeholder are not.
-fn is_secret(name: &str, value: &str) -> bool {
+pub(super) fn is_secret(name: &str, value: &str) -> bool {
     let name: String = name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_ascii_lowercase();
 
     // `PWD` alone is the working directory.
@@ -138,6 +138,18 @@ impl System {
         }
 
         self.hide_repeated_secrets();
+    }
+
+    /// Takes the secrets that a recorded description lacks from its Compose file. They have got the names of their
+    /// variables from Grudge, so the user could hardly set them.
+    pub(super) fn recall_secrets(&mut self) {
+        let file = self.source.as_ref().map(|source| source.path()).filter(|file| compose::is_compose_file(file));
+        if let Some(file) = file
+            && self.variables().iter().any(|(_, value)| value.is_none())
+            && let Ok(original) = System::read(&file)
+        {
+            self.secrets.0.extend(original.secrets.0);
+        }
     }
 
     /// Replaces secrets where they stand a second time, as a password does in the command of the server that wants it.

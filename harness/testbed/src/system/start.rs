@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::node_context::{Substitute, substitute_plain};
-use super::{Mistake, NodeContext, System, shell};
+use super::{Mistake, NodeContext, System, placeholder, shell};
 use crate::console::names::value_name;
 
 impl System {
@@ -78,7 +78,7 @@ impl System {
         // Values are quoted for the place in which they end up, so the peers come first. A secret may have placeholders
         // of its own, as the address of a database has.
         let text = self.fill_values(&self.fill_peers(&text, node), substitute);
-        node.fill(&self.fill_peers(&text, node), substitute)
+        node.fill(&self.fill_peers(&text, node), substitute).replace(placeholder::BRACE, "{")
     }
 
     /// Returns the number of nodes that are no observers.

@@ -10,7 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{NodeCounts, System, SystemError, Version};
+use super::{NodeCounts, System, SystemError, Version, compose};
 
 /// The system of a test. A test file has its name, the path of a file that describes it, or the whole description.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -47,6 +47,7 @@ impl SystemRef {
                 if system.source.as_ref().is_some_and(|source| !source.path().exists()) {
                     system.move_to_checkout(&folder);
                 }
+                system.recall_secrets();
                 Ok(SystemRef::Described(system))
             }
             name @ SystemRef::Named(_) => Ok(name),
@@ -146,7 +147,7 @@ pub fn is_path(word: &str) -> bool {
 }
 
 pub(super) fn is_plain_path(word: &str) -> bool {
-    word.contains('/') || word.ends_with(".toml")
+    word.contains('/') || word.ends_with(".toml") || compose::is_compose_file(Path::new(word))
 }
 
 impl From<&str> for SystemRef {

@@ -38,6 +38,7 @@ pub struct SystemTemplate {
     pub(crate) command: Vec<String>,
     /// The name of its protocol; none for HTTP requests of its own.
     pub protocol: Option<String>,
+    pub image: Option<String>,
     pub port: u16,
     pub nodes: usize,
     /// The lines that say what `{peers}` stands for.
@@ -51,6 +52,7 @@ impl SystemTemplate {
             name: name.to_owned(),
             command: STAND_IN.map(str::to_owned).into(),
             protocol: Some("etcd".to_owned()),
+            image: None,
             port: 2379,
             nodes: 3,
             peers: r#"each-peer = ["--peer", "{peer-id}={peer-ip}:2380"]"#,
@@ -59,13 +61,14 @@ impl SystemTemplate {
 
     /// Describes the server that a command starts in the current folder, for a file in `folder`.
     pub fn of_command(name: &str, command: &[String], folder: &Path) -> SystemTemplate {
-        let command: Vec<String> = command.iter().map(|word| anchored(word, folder)).collect();
+        let command: Vec<String> = command.iter().map(|word| SystemTemplate::anchored(word, folder)).collect();
         let has_peers = command.iter().any(|word| word.contains("{peers}"));
 
         SystemTemplate {
             name: name.to_owned(),
             command,
             protocol: None,
+            image: None,
             port: 8000,
             nodes: if has_peers { 3 } else { 1 },
             peers: "each-peer = [\"{peer-ip}\"]\njoin-peers = \",\"",
@@ -77,6 +80,11 @@ impl SystemTemplate {
         let SystemTemplate { port, nodes, peers, .. } = self;
         let name = toml::Value::from(self.name.as_str());
         let command = toml::Value::from(self.command.clone());
+        let program = match self.image.as_deref().map(toml::Value::from) {
+            Some(image) if self.command.is_empty() => format!("image = {image}"),
+            Some(image) => format!("image = {image}\nargs = {command}"),
+            None => format!("command = {command}"),
+        };
         let clients = match &self.protocol {
             Some(protocol) => format!("protocol = {}\n", toml::Value::from(protocol.as_str())),
             None => HTTP.to_owned(),
@@ -86,7 +94,7 @@ impl SystemTemplate {
             "name = {name}\n\n\
              # Starts one node, which must stay in the foreground and listen on {{ip}}. {{id}} is its number, {{data}} the\n\
              # folder that survives a restart, and {{here}} the folder of this file.\n\
-             command = {command}\n\n\
+             {program}\n\n\
              # {{peers}} in the command becomes this for each node of the cluster.\n\
              {peers}\n\
              nodes = {{ usual = {nodes} }}\n\n\
@@ -95,15 +103,16 @@ impl SystemTemplate {
              {clients}"
         )
     }
-}
 
-/// Lets a relative path of a file begin at `{here}`, since a node starts in a folder of its own.
-fn anchored(word: &str, folder: &Path) -> String {
-    let file = Path::new(word);
-    let from_folder = || Some(crate::store::path_from(&folder.canonicalize().ok()?, &std::path::absolute(file).ok()?));
+    /// Lets a relative path of a file begin at `{here}`, since a node starts in a folder of its own.
+    pub fn anchored(word: &str, folder: &Path) -> String {
+        let file = Path::new(word);
+        let from_folder =
+            || Some(crate::store::path_from(&folder.canonicalize().ok()?, &std::path::absolute(file).ok()?));
 
-    match from_folder().filter(|_| file.is_relative() && file.is_file()) {
-        Some(path) => format!("{{here}}/{}", path.display()),
-        None => word.to_owned(),
+        match from_folder().filter(|_| file.is_relative() && file.is_file()) {
+            Some(path) => format!("{{here}}/{}", path.display()),
+            None => word.to_owned(),
+        }
     }
 }

@@ -17,8 +17,10 @@ impl System {
     /// Returns the arguments of all commands that start a node of any role and release.
     pub(super) fn arguments(&self) -> impl Iterator<Item = &String> + Clone {
         let own = [&self.command, &self.beside, &self.init, &self.bootstrap, &self.join, &self.setup];
-        let roles =
-            self.roles.iter().flat_map(|role| [&role.command].into_iter().chain(&role.beside).chain(&role.init));
+        let roles = self.roles.iter().flat_map(|role| {
+            let optional = [&role.beside, &role.init, &role.args, &role.ready];
+            [&role.command].into_iter().chain(optional.into_iter().flatten())
+        });
         let releases = self.upgrade.iter().chain(&self.downgrade);
         let releases = releases.flat_map(|release| [&release.command].into_iter().chain(&release.beside));
         let joining = self.actions.values().map(|action| &action.joining);
@@ -32,7 +34,8 @@ impl System {
         let releases = self.upgrade.iter().chain(&self.downgrade).map(|release| &release.environment);
         let releases = releases.chain(self.releases.iter().map(|source| &source.environment));
         let entries = [&self.environment, &self.files].into_iter().chain(roles).chain(releases).flatten();
-        entries.flat_map(|(name, value)| [name, value]).chain(&self.logs)
+        let folders = self.roles.iter().flat_map(|role| &role.working_folder);
+        entries.flat_map(|(name, value)| [name, value]).chain(&self.logs).chain(folders)
     }
 
     /// Returns the texts of all calls to a node.
@@ -78,6 +81,8 @@ impl System {
 
         for role in &mut self.roles {
             commands.extend([&mut role.command].into_iter().chain(&mut role.beside).chain(&mut role.init));
+            commands.extend(role.args.iter_mut().chain(&mut role.ready));
+            others.extend(&mut role.working_folder);
             tables.extend([&mut role.environment, &mut role.files]);
         }
         for release in self.upgrade.iter_mut().chain(&mut self.downgrade) {

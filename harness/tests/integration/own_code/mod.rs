@@ -19,7 +19,7 @@ struct Connection(BufReader<TcpStream>);
 
 impl Client for Connection {
     const PROTOCOL: &str = "tickets";
-    const WORKLOADS: &[&str] = &["tickets"];
+    const WORKLOADS: &[&str] = &["tickets", "panicking"];
 
     async fn connect(target: &Target) -> Result<Connection, Error> {
         Ok(Connection(BufReader::new(TcpStream::connect(target.address).await?)))
@@ -51,6 +51,10 @@ const TICKETS: Workload = Workload::new("tickets", "clients take numbered ticket
     Plan::new(take.limit(50).each_key(2)).finally(last).check(Check::model::<Dispenser>()).build(setup)
 });
 
+const PANICKING: Workload = Workload::new("panicking", "its check has a mistake", |setup| {
+    Plan::new(Gen::repeat(Invocation::new("take"))).check(Check::custom("wrong", |_| panic!("oops"))).build(setup)
+});
+
 struct Amnesia;
 
 impl Fault for Amnesia {
@@ -62,10 +66,15 @@ impl Fault for Amnesia {
 }
 
 grudge::main!(
-    Harness::new().client::<Connection>().workload(TICKETS).fault::<Amnesia>().replica::<invariants::Owned>()
+    Harness::new()
+        .client::<Connection>()
+        .workload(TICKETS)
+        .workload(PANICKING)
+        .fault::<Amnesia>()
+        .replica::<invariants::Owned>()
 );
 
-/// Tests the server with these faults, and hands the run over while its folder exists.
+/// Tests the server with these faults and the options after them, and hands the run over while its folder exists.
 fn with_run(faults: &str, inspect: impl FnOnce(Result<TestRun, Error>)) {
     let Some(_turn) = turn("a test in Rust") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -79,7 +88,7 @@ fn with_run(faults: &str, inspect: impl FnOnce(Result<TestRun, Error>)) {
 
     let options = "--time 2s --fault-gap 500ms --fault-hold 200ms --seed 1 --faults".split(' ');
     let paths = [&*file.to_string_lossy(), "--store", &*folder.path().to_string_lossy()].map(str::to_owned);
-    inspect(grudge::test(paths.iter().map(String::as_str).chain(options).chain([faults])));
+    inspect(grudge::test(paths.iter().map(String::as_str).chain(options).chain(faults.split(' '))));
 }
 
 #[test]
@@ -96,6 +105,15 @@ fn a_fault_of_the_program_shows_a_violation() {
         let run = run.expect("it runs");
         assert!(run.to_string().contains("linearizable dispenser: invalid"), "{run}");
         assert!(fs::read_to_string(run.folder.join("history.csv")).expect("its history").contains("signalled"));
+    });
+}
+
+#[test]
+fn a_panic_of_the_programs_check_is_not_blamed_on_grudge() {
+    with_run("none --workload panicking", |run| {
+        let error = run.expect_err("it has no verdict").to_string();
+        assert!(error.contains(concat!("your check has panicked: oops (at ", file!())), "{error}");
+        assert!(!error.contains("bug in grudge"), "{error}");
     });
 }
 

@@ -187,7 +187,8 @@ impl SearchSpace {
 
     fn choose_workloads(&mut self) -> Result<(), Failure> {
         let base = &self.request.base;
-        if self.request.is_fixed || self.request.workload.is_some() || self.system.is_maelstrom() {
+        let has_only_one = self.system.is_maelstrom() || registry::is_planned(&base.workload);
+        if self.request.is_fixed || self.request.workload.is_some() || has_only_one {
             self.workloads = vec![base.workload.clone()];
             return Ok(());
         }
@@ -505,7 +506,10 @@ impl SearchSpace {
         let weight = |&(_, usual): &(usize, u32)| if changes_voters { 1 } else { usual };
 
         spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
-        spec.concurrency = (spec.nodes * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
+
+        // Most nodes of an application serve no clients.
+        let served = self.system.fixed_size().and_then(|_| spec.options().nodes).unwrap_or(spec.nodes);
+        spec.concurrency = (served * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
         spec.rate = Some(self.draw_rate(&spec.workload, scale, rng));
 
         spec.keys = match KEYS[rng.random_range(0..KEYS.len() as u32) as usize] {
@@ -536,7 +540,7 @@ impl SearchSpace {
         }
 
         let value_size = Some(draw(LARGE_VALUE_BYTES, 1, rng) as usize);
-        if LARGE_VALUES.draw(rng) {
+        if LARGE_VALUES.draw(rng) && !registry::is_planned(&spec.workload) {
             spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
         }
         if RESUMING_CLIENTS.draw(rng) && !self.system.has_client_program() {

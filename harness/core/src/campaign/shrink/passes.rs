@@ -92,7 +92,7 @@ fn shorter_time(spec: &TestSpec) -> Vec<TestSpec> {
 
 /// Reduces the cluster to three nodes. Higher node numbers are mapped to these.
 fn fewer_nodes(spec: &TestSpec) -> Vec<TestSpec> {
-    if spec.nodes <= MIN_NODES {
+    if spec.nodes <= MIN_NODES || spec.system.known().is_some_and(|system| system.fixed_size().is_some()) {
         return Vec::new();
     }
     let script = spec.script.iter().map(|step| within_nodes(step, MIN_NODES)).collect();

@@ -211,7 +211,7 @@ impl<'a> Task<'a> {
     fn give_up(&self, reason: String) {
         self.status.map(StatusLine::finish);
         self.inputs.iter().for_each(HistoryInput::remove_copy);
-        program::kill_all();
+        grudge_testbed::system::LineProgram::kill_all();
 
         let title = self.args.title().unwrap_or_else(|| "the inferred model".to_owned());
         let checked = CheckedHistory::bare(self.name(), title, Verdict::Unknown { reason }, 0);

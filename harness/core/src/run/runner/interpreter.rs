@@ -270,7 +270,7 @@ impl Interpreter {
     fn complete(&mut self, ended: &mut Vec<Completion>, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         // `recv_many` returns nothing only if all senders are gone.
         if ended.is_empty() {
-            return Err(anyhow!("all workers have ended; this is a bug in grudge"));
+            return Err(anyhow!("the clients of all workers have panicked, so the run has no verdict"));
         }
 
         for mut completion in ended.drain(..) {

@@ -151,7 +151,7 @@ impl RecordedRun {
             Ok(RunResult { longest_stall: self.longest_stall, ..result })
         })
         .await
-        .context("a checker panicked; this is a bug in grudge; the history is kept")?
+        .context("a check has panicked, so the run has no verdict; the history is kept")?
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use grudge_linux::tasks::try_join_all;
 use grudge_workloads::client::{Connect, Target};
+use grudge_workloads::registry;
 use tokio::sync::watch;
 
 use super::slot::{ClientConfig, ClientSlot, ClientState, Shared, lock};
@@ -41,7 +42,10 @@ impl ClientPool {
             let filled = slot.fill(&targets[worker % targets.len()]).await;
             filled.map_err(|token| format!("client {worker}: {token}"))
         });
-        try_join_all(filled).await.map(drop)
+        try_join_all(filled).await?;
+
+        let ClientConfig { asks, workload, .. } = &self.shared.config;
+        asks.planner().filter(|_| registry::is_planned(workload)).map_or(Ok(()), |planner| planner.start())
     }
 
     /// Returns the connector of a worker.

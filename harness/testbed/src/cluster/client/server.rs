@@ -1,12 +1,11 @@
 //! The client side of the protocol: runs one of the built-in clients.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
 use grudge_workloads::client::{Client, Connect, Target, transcript};
 use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{Invocation, intern};
 use grudge_workloads::registry;
 use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt};
 
@@ -21,7 +20,7 @@ pub async fn serve(
     mut input: impl AsyncBufRead + Unpin,
     mut output: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
-    let mut server = ClientServer { binding, connector: None, client: None, answered_by: None, names: BTreeSet::new() };
+    let mut server = ClientServer { binding, connector: None, client: None, answered_by: None };
     while let Some(request) = read_message(&mut input).await? {
         let (response, exchanges) = transcript::record(server.handle(request)).await;
         let answer = ClientAnswer { node: server.answered_by.take(), exchanges, ..response.into() };
@@ -39,7 +38,6 @@ struct ClientServer {
     client: Option<Box<dyn Client>>,
     /// The node that got the last call, if the client has named one.
     answered_by: Option<String>,
-    names: BTreeSet<&'static str>,
 }
 
 impl ClientServer {
@@ -67,7 +65,7 @@ impl ClientServer {
             }
 
             ClientRequest::Invoke { f, key, value } => {
-                let f = self.operation_name(f);
+                let f = intern(&f);
                 self.call(&Invocation { f, key, value }).await
             }
 
@@ -97,17 +95,6 @@ impl ClientServer {
         }
 
         answer
-    }
-
-    /// Interns the name of an operation. Each name is leaked once, and there are only a few.
-    fn operation_name(&mut self, f: String) -> &'static str {
-        if let Some(known) = self.names.get(f.as_str()) {
-            return known;
-        }
-
-        let operation_name: &'static str = Box::leak(f.into_boxed_str());
-        self.names.insert(operation_name);
-        operation_name
     }
 }
 

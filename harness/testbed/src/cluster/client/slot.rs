@@ -14,6 +14,7 @@ use grudge_workloads::client::{Client, Connect, Role, Target, transcript};
 use grudge_workloads::generator::Worker;
 use grudge_workloads::holders::Holders;
 use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::registry;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -302,7 +303,12 @@ impl Client for SlotSession {
             Ok(answer) => {
                 transcript::extend(answer.exchanges);
                 self.answered_by = answer.node.map(|node| self.name_of(node));
-                answer.response.into_outcome(invocation)
+
+                // In the operations of a plan, null is a result like any other.
+                match registry::is_planned(&self.slot.0.shared.config.workload) {
+                    true => answer.response.into_outcome(&Invocation::new(f)),
+                    false => answer.response.into_outcome(invocation),
+                }
             }
             Err(error) => {
                 self.slot.report(&self.process, &error);

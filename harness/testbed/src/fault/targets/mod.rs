@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 pub use clients::ClientTargets;
 pub use nodes::Targets;
 pub use partition::PartitionShape;
-pub use role::RoleTargets;
+pub use role::{RoleLink, RoleTargets};
 
 use grudge_linux::net::Links;
 

@@ -10,7 +10,8 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CLIENTS, ClusterView, NO_TRIGGER, Resolved, RoleTargets, Selector, node_list, party_name, word, word_or_role,
+    CLIENTS, ClusterView, NO_TRIGGER, Resolved, RoleLink, RoleTargets, Selector, node_list, party_name, word,
+    word_or_role,
 };
 use crate::console::names::distinct;
 
@@ -44,6 +45,8 @@ pub enum PartitionShape {
     Node(String),
     /// Nodes with a named role are cut off from all others.
     Role(RoleTargets),
+    /// Only the links between the nodes of two roles are cut.
+    Between(RoleLink),
     /// Exactly these links: each named node drops packets from the nodes listed. `clients` stands for all clients.
     #[serde(rename = "cuts")]
     Links(BTreeMap<String, BTreeSet<String>>),
@@ -113,14 +116,23 @@ impl PartitionShape {
             }
             PartitionShape::Node(name) => isolated(view.index(name)?, &mut order),
             PartitionShape::Role(role) => {
-                // Nodes that are paused or down can be cut off, too.
-                let all: Vec<usize> = (0..count).collect();
-                let nodes = role.pick(&ClusterView { running: &all, clients: view.clients.clone(), ..*view }, rng)?;
+                let nodes = role.pick_even_if_down(view, rng)?;
                 if nodes.len() == count {
                     return Err(format!("`{role}` are all nodes, so none is left to cut them off from"));
                 }
                 order.sort_by_key(|node| !nodes.contains(node));
                 between(&order, nodes.len())
+            }
+            PartitionShape::Between(link) => {
+                let one = link.one.pick_even_if_down(view, rng)?;
+                let other = link.other.pick_even_if_down(view, rng)?;
+
+                let links: Links =
+                    from_to(&one, &other).chain(from_to(&other, &one)).filter(|(from, to)| from != to).collect();
+                if links.is_empty() {
+                    return Err(format!("both ends of `{link}` are the same node"));
+                }
+                links
             }
             PartitionShape::Links(wanted) => named(wanted, view)?,
         })
@@ -153,13 +165,16 @@ impl Selector for PartitionShape {
         match node_list(text).as_deref() {
             Some([node]) => Ok(PartitionShape::Node(node.clone())),
             Some(_) => word(text),
+            None if text.contains('/') => text.parse().map(PartitionShape::Between),
             None => word_or_role(text, PartitionShape::Role),
         }
     }
 
     fn needs_leader(&self) -> bool {
         match self {
-            PartitionShape::Role(role) => role.some.needs_leader(),
+            PartitionShape::Role(role) | PartitionShape::Between(RoleLink { one: role, .. }) => {
+                role.some.needs_leader()
+            }
             _ => {
                 matches!(self, PartitionShape::Leader | PartitionShape::LeaderMute | PartitionShape::LeaderFromClients)
             }
@@ -171,7 +186,10 @@ impl Selector for PartitionShape {
     }
 
     fn role(&self) -> Option<&str> {
-        if let PartitionShape::Role(role) = self { Some(&role.name) } else { None }
+        match self {
+            PartitionShape::Role(role) | PartitionShape::Between(RoleLink { one: role, .. }) => Some(&role.name),
+            _ => None,
+        }
     }
 
     fn is_at_trigger(&self) -> bool {
@@ -299,6 +317,7 @@ impl fmt::Display for PartitionShape {
             PartitionShape::AtTrigger => f.write_str("here"),
             PartitionShape::Node(name) => f.write_str(name),
             PartitionShape::Role(role) => role.fmt(f),
+            PartitionShape::Between(link) => link.fmt(f),
             PartitionShape::Links(cuts) => {
                 for (index, (node, senders)) in cuts.iter().enumerate() {
                     let senders = senders.iter().map(String::as_str).collect::<Vec<_>>().join("+");

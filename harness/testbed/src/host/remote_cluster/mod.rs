@@ -86,6 +86,10 @@ impl RemoteCluster {
             let cause = "`one-by-one`, `join` and `setup` are not supported on hosts: run the test on this machine";
             return Err(spec.system.unusable(cause.to_owned()).into());
         }
+        if spec.system.has_services() {
+            let cause = "roles that are services are not supported on hosts: run the test on this machine";
+            return Err(spec.system.unusable(cause).into());
+        }
         if hosts.is_empty() || spec.nodes != hosts.len() {
             return Err(ClusterError::Size(hosts.len()));
         }

@@ -23,6 +23,9 @@ const WHITEOUT: &str = ".wh.";
 /// The name of an entry that removes all that the lower layers have in its folder.
 const OPAQUE: &str = ".wh..wh..opq";
 
+/// The compressions that engines read and Grudge does not, with the first bytes of their files.
+const OTHER_COMPRESSIONS: [(&str, &[u8]); 2] = [("xz", b"\xfd7zXZ\0"), ("bzip2", b"BZh")];
+
 /// Applies a layer to the files of those below it, and returns the digest of its content.
 pub(super) fn apply(layer: &Path, root: &Path) -> Result<String> {
     let mut archive = Archive::new(Hashing { inner: decompressed(layer)?, hasher: Sha256::new() });
@@ -62,7 +65,12 @@ fn decompressed(path: &Path) -> Result<Box<dyn Read>> {
     ensure!(fs::metadata(path)?.is_file(), "it is no regular file");
 
     let mut file = BufReader::with_capacity(1 << 16, File::open(path)?);
-    Ok(match Compression::of_magic(file.fill_buf()?) {
+    let beginning = file.fill_buf()?;
+    for (name, magic) in OTHER_COMPRESSIONS {
+        ensure!(!beginning.starts_with(magic), "it is compressed with {name}: decompress it, or use gzip or zstd");
+    }
+
+    Ok(match Compression::of_magic(beginning) {
         Some(compression) => compression.read(file)?,
         None => Box::new(file),
     })

@@ -35,6 +35,13 @@ const MAX_DEPTH: usize = 4;
 /// The name that images have for the processor of this machine.
 const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 
+/// Its variants, from the baseline on.
+const VARIANTS: &[&str] = if cfg!(target_arch = "aarch64") { &["", "v8", "v9"] } else { &["", "v1", "v2", "v3", "v4"] };
+
+/// The media types of an image's configuration, which a descriptor may repeat as its type of artifact.
+const CONFIG_TYPES: [&str; 2] =
+    ["application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json"];
+
 /// The way in which an image wants to be run. Any key may be missing or `null`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -47,6 +54,37 @@ pub struct ImageConfig {
     pub working_dir: Option<String>,
     /// The keys are paths.
     pub volumes: Option<BTreeMap<String, Value>>,
+    /// The keys are ports, such as `80/tcp`.
+    pub exposed_ports: Option<BTreeMap<String, Value>>,
+    pub healthcheck: Option<HealthCheck>,
+}
+
+/// The command by which an image tells that it serves.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct HealthCheck {
+    /// `NONE`, `CMD` with a command line, or `CMD-SHELL` with a script.
+    pub test: Option<Vec<String>>,
+}
+
+impl HealthCheck {
+    /// Returns its command line, which is empty if the check is switched off; none if it has no known form.
+    pub(crate) fn command(&self) -> Option<Vec<String>> {
+        let (form, rest) = self.test.as_ref()?.split_first()?;
+        match form.as_str() {
+            "NONE" => Some(Vec::new()),
+            "CMD" => Some(rest.to_vec()),
+            "CMD-SHELL" => Some([&["/bin/sh".to_owned(), "-c".to_owned()], rest].concat()),
+            _ => None,
+        }
+    }
+}
+
+impl ImageConfig {
+    /// Returns the ports of TCP that it exposes.
+    pub(crate) fn ports(&self) -> Vec<u16> {
+        self.exposed_ports.iter().flatten().flat_map(|(port, _)| port.trim_end_matches("/tcp").parse()).collect()
+    }
 }
 
 /// One image of a layout.
@@ -84,6 +122,7 @@ struct Platform {
     os: String,
     #[serde(default)]
     architecture: String,
+    variant: Option<String>,
 }
 
 /// An entry of the list of `docker save`.
@@ -104,8 +143,10 @@ struct OciFile {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Descriptor {
     digest: String,
+    artifact_type: Option<String>,
     platform: Option<Platform>,
     annotations: Option<BTreeMap<String, String>>,
 }
@@ -127,8 +168,17 @@ impl Descriptor {
         Path::new("blobs").join(self.digest.replacen(':', "/", 1))
     }
 
+    /// Returns true for an image that this machine can run, and false for a signature or an attestation.
     fn fits(&self) -> bool {
-        self.platform.as_ref().is_none_or(Platform::fits)
+        let is_image = self.artifact_type.as_deref().is_none_or(|kind| CONFIG_TYPES.contains(&kind));
+        let is_reference = self.annotations.iter().any(|all| all.contains_key("vnd.docker.reference.type"));
+        is_image && !is_reference && self.platform.as_ref().is_none_or(Platform::fits)
+    }
+
+    /// Ranks its variant by what that demands of the processor. An unknown one comes last.
+    fn demands(&self) -> usize {
+        let variant = self.platform.as_ref().and_then(|platform| platform.variant.as_deref()).unwrap_or_default();
+        VARIANTS.iter().position(|known| *known == variant).unwrap_or(VARIANTS.len())
     }
 }
 
@@ -163,7 +213,7 @@ impl Listed {
                 return Ok((config.file(), layers.iter().flatten().map(Descriptor::file).collect()));
             }
 
-            let fitting = manifests.into_iter().flatten().find(Descriptor::fits);
+            let fitting = manifests.into_iter().flatten().filter(Descriptor::fits).min_by_key(Descriptor::demands);
             descriptor = fitting.with_context(|| format!("it has no variant for linux/{ARCHITECTURE}"))?;
         }
         bail!("its indexes are nested more than {MAX_DEPTH} deep")
@@ -180,7 +230,7 @@ impl Manifest {
 
         let ConfigFile { platform, config, rootfs } = parse(layout, &config_file)?;
 
-        let Platform { os, architecture } = &platform;
+        let Platform { os, architecture, .. } = &platform;
         ensure!(platform.fits(), "it is for {os}/{architecture}, and this machine needs linux/{ARCHITECTURE}");
 
         let digests = rootfs.diff_ids.unwrap_or_default();

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use super::{Installation, MARK, cache, lock};
 use crate::store::json;
 use engine::Engine;
+pub(crate) use manifest::HealthCheck;
 use manifest::{ImageConfig, LISTS, Manifest};
 pub use name::ImageName;
 
@@ -109,6 +110,11 @@ impl ImageName {
             fs::write(&new_record, json::compact(&image)?.into_bytes()).and_then(|()| fs::rename(new_record, &record));
         written.with_context(|| cache::unwritable(&record))?;
         Ok(image)
+    }
+
+    /// Returns true if it can only be installed from a registry.
+    pub(crate) fn needs_registry(&self) -> bool {
+        self.unpacked().is_none() && matches!(self.origin(), Origin::Registry)
     }
 
     /// Returns the tags in its layout or archive; none if it has no such file.

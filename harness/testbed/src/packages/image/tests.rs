@@ -140,6 +140,24 @@ fn an_image_is_chosen_by_its_tag_and_platform() -> Result<()> {
 }
 
 #[test]
+fn an_attestation_and_a_demanding_variant_are_passed_over() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    layout(folder.path())?;
+
+    let attestation = json!({ "digest": "sha256:missing", "artifactType": "application/vnd.in-toto+json" });
+    let demanding = json!({ "digest": "sha256:missing", "platform": { "variant": "v4" } });
+    for (path, first, second) in
+        [("index.json", attestation, "platforms"), ("blobs/sha256/platforms", demanding, "one")]
+    {
+        let index = json!({ "manifests": [first, { "digest": format!("sha256:{second}") }] });
+        fs::write(folder.path().join(path), index.to_string())?;
+    }
+
+    assert_eq!(Manifest::choose(folder.path(), None)?.config.user.as_deref(), Some("db"));
+    Ok(())
+}
+
+#[test]
 fn a_damaged_layer_is_refused() -> Result<()> {
     let folder = tempfile::tempdir()?;
     layout(folder.path())?;

@@ -43,7 +43,7 @@ const FAULT: &str = "packets";
 pub struct PacketFault {
     /// The nodes whose links are affected.
     pub targets: Targets,
-    /// Only their links with these nodes; with every node if there are none. `clients` stands for all clients.
+    /// Only their links with these nodes or roles; with every node if there are none. `clients` stands for all clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peers: Vec<String>,
     /// Only the packets that they send or receive.

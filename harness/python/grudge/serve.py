@@ -1,0 +1,276 @@
+"""Answers the harness's lines of JSON, as the client of a worker or as the planner."""
+
+from __future__ import annotations
+
+import importlib.util
+import json
+import os
+import re
+import socket
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from .checks import Call, History, Illegal, Operation, Undecided, Violation
+from .client import Client, Fail, Info, Node
+from .generators import Dice, Gen, Op, Script, encode
+from .plan import Plan
+from .states import States
+
+Message = dict[str, Any]
+
+# The operations that one answer draws. The harness stands still while it waits for them.
+DRAWN_AT_ONCE = 32
+
+# The named checks expect these operations to complete with their own argument.
+ECHOED = ("write", "cas", "add", "enqueue")
+
+ENCODER = json.JSONEncoder(allow_nan=False)
+LONG_NUMBER = re.compile(r"\d{19}")
+
+
+class Worker:
+    """Has a method for each request to a client program."""
+
+    def __init__(self, plan: Plan) -> None:
+        self.make_client = plan.client
+        self.has_named_checks = bool(plan.integrity) or any(check.function is None for check in plan.checks)
+        self.mistake: Exception | None = None
+
+    def start(self, request: Message) -> Message:
+        self.settings = request
+        socket.setdefaulttimeout(request["timeout-ms"] / 1000)
+        return {"type": "ok", "honours": []}
+
+    def open(self, _: Message) -> Message:
+        self.mistake = None
+        self.client = Client()
+        try:
+            self.client = self.make_client()
+            self.client.node = node_of(self.settings)
+            self.client.nodes = [node_of(peer) for peer in self.settings["cluster"]]
+            self.client.worker = self.settings["worker"]
+            self.client.timeout = self.settings["timeout-ms"] / 1000
+            self.client.exchanges = []
+            self.client.open()
+        except Exception as error:  # noqa: BLE001
+            if self.is_outcome(error):
+                return {"type": "fail", "error": word_for(error)}
+
+            # Only the answer to an operation can say that the program itself has failed.
+            self.mistake = error
+        return {"type": "ok"}
+
+    def invoke(self, request: Message) -> Message:
+        if self.mistake:
+            raise self.mistake
+
+        self.client.exchanges = []
+        outcome = self.perform(Op(request["f"], request["value"], request["key"]))
+        return {**outcome, "exchanges": self.client.exchanges}
+
+    def perform(self, op: Op) -> Message:
+        try:
+            result = self.client.invoke(op)
+        except Fail as error:
+            return {"type": "fail", "error": word_for(error), "over": isinstance(error.__cause__, OSError)}
+        except Exception as error:
+            if not self.is_outcome(error):
+                raise
+
+            # Without its comma, a tuple of one name is a text, in which `in` would find parts of that name.
+            reads = [self.client.reads] if isinstance(self.client.reads, str) else self.client.reads
+            return {"type": "fail" if op.f in reads else "info", "error": word_for(error), "over": True}
+
+        is_echoed = result is None and self.has_named_checks and op.f in ECHOED
+        return {"type": "ok", "value": op.value if is_echoed else result}
+
+    def close(self, _: Message) -> Message:
+        self.client.close()
+        return {"type": "ok"}
+
+    def is_outcome(self, error: Exception) -> bool:
+        """Returns True if an exception says something about the system, and is no mistake of the test."""
+        if isinstance(error, (Fail, Info, self.client.errors)):
+            return True
+        return isinstance(error, OSError) and error.filename is None
+
+
+def node_of(peer: Message) -> Node:
+    host, _, port = peer["address"].rpartition(":")
+    return Node(peer["node"], host, int(port))
+
+
+def word_for(error: Exception) -> str:
+    return str(error) if isinstance(error, (Fail, Info)) and error.args else type(error).__name__
+
+
+class Planner:
+    """Has a method for each request to a planner."""
+
+    def __init__(self, plan: Plan) -> None:
+        self.test = plan
+        self.sources: list[Callable[[Dice], Any]] = []
+        self.scripts: dict[int, Script] = {}
+        self.operations = History()
+        self.states = [States() for _ in plan.checks]
+
+    def plan(self, _: Message) -> Message:
+        return {
+            "main": self.describe(self.test.main),
+            "last": self.describe(self.test.last),
+            "checks": [self.describe_check(number) for number in range(len(self.states))],
+            "integrity": self.test.integrity,
+            "passed-over": self.test.passed_over,
+        }
+
+    def describe_check(self, number: int) -> Message:
+        description = self.test.checks[number].description
+        if model := description.get("model"):
+            return {"model": {**model, "initial": self.states[number].text_of(model["initial"])}}
+        return description
+
+    def describe(self, part: Any) -> Any:
+        """Describes a generator, with a number in place of each function."""
+        if isinstance(part, Op) or callable(part):
+            raise TypeError(f"{part!r} is no Gen: wrap it in Gen.once, Gen.repeat, Gen.draw or Gen.script")
+        if isinstance(part, (list, tuple)):
+            return [self.describe(item) for item in part]
+        if not isinstance(part, Gen):
+            return part
+        if not callable(part.content):
+            return {part.kind: self.describe(part.content)}
+
+        self.sources.append(part.content)
+        return {part.kind: len(self.sources) - 1}
+
+    def draw(self, request: Message) -> Message:
+        dice = Dice(request["seed"])
+        return {"operations": [encode(self.sources[request["source"]](dice)) for _ in range(DRAWN_AT_ONCE)]}
+
+    def script(self, request: Message) -> Message:
+        seed = request["seed"]
+        outcome = request["outcome"]
+        try:
+            if outcome is None:
+                self.scripts[seed] = self.sources[request["source"]](Dice(seed))
+                op = next(self.scripts[seed])
+            elif outcome["type"] == "ok":
+                op = self.scripts[seed].send(outcome["value"])
+            else:
+                op = self.scripts[seed].throw((Fail if outcome["type"] == "fail" else Info)(outcome["error"]))
+        except StopIteration:
+            del self.scripts[seed]
+            return {"operations": []}
+        return {"operations": [encode(op)]}
+
+    def step(self, request: Message) -> Message:
+        call = Call(request["f"], request["value"], request.get("result"), "result" in request)
+        states = self.states[request["check"]]
+        before = request["state"]
+        try:
+            after = self.test.checks[request["check"]].function(states.copy_of(before), call)
+        except Illegal:
+            return {"states": []}
+        return {"state": before if after == states.by_text[before] else states.text_of(after)}
+
+    def history(self, request: Message) -> Message:
+        for fields in request["operations"]:
+            self.operations.append(Operation(position=len(self.operations), **fields))
+        return {}
+
+    def check(self, request: Message) -> Message:
+        history = self.operations
+        self.operations = History()
+        try:
+            returned = self.test.checks[request["check"]].function(history)
+        except Violation as violation:
+            return {"verdict": "invalid", "reason": str(violation), "operations": violation.positions}
+        except AssertionError as failure:
+            return {"verdict": "invalid", "reason": describe_exception(failure)}
+        except Undecided as doubt:
+            return {"verdict": "unknown", "reason": str(doubt)}
+
+        # A function that returns False must not pass.
+        if returned is not None:
+            raise TypeError(f"an invariant raises Violation or returns None, but this one has returned {returned!r}")
+        return {"verdict": "valid"}
+
+
+def describe_exception(error: BaseException) -> str:
+    """Describes an exception in one line, with the innermost place that is in no library."""
+    import traceback
+
+    libraries = (os.path.dirname(__file__) + os.sep, os.path.dirname(os.__file__) + os.sep, "<")
+    frames = traceback.extract_tb(error.__traceback__)
+    own = [frame for frame in frames if not frame.filename.startswith(libraries) and "-packages" not in frame.filename]
+
+    place = f"{os.path.basename(own[-1].filename)}:{own[-1].lineno}, in {own[-1].name}: " if own else ""
+    message = " ".join(str(error).split()) or (own[-1].line if own else "")
+    return f"{place}{type(error).__name__}: {message}"
+
+
+def load(target: str) -> Plan:
+    """Imports a test file, and returns its plan."""
+    path, name = (target, "plan") if target.endswith(".py") or ":" not in target else target.rsplit(":", 1)
+    spec = importlib.util.spec_from_file_location("grudge_test", path)
+    if spec is None or spec.loader is None:
+        raise ValueError(f"{path} is no file of Python")
+
+    sys.path.insert(0, os.path.dirname(os.path.abspath(path)))
+    module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+
+    plan = getattr(module, name, None)
+    if not isinstance(plan, Plan):
+        raise TypeError(f"{path} must assign a Plan to `{name}`")
+    return plan
+
+
+def main(target: str) -> None:
+    # What the test prints must not pass for an answer, and its child processes must not read the requests.
+    requests = os.fdopen(os.dup(0), "rb")
+    answers = os.fdopen(os.dup(1), "wb")
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+
+    role: Worker | Planner | None = None
+    for line in requests:
+        request = json.loads(line)
+        try:
+            role = role or (Planner if request["type"] == "plan" else Worker)(load(target))
+            answer = encode_answer(getattr(role, request["type"])(request), request)
+        except BaseException as error:  # noqa: BLE001
+            answer = json.dumps(report(error, role))
+
+        answers.write(answer.encode() + b"\n")
+        answers.flush()
+
+
+def encode_answer(answer: Message, request: Message) -> str:
+    """Refuses a value that would not arrive as it is."""
+    try:
+        line = ENCODER.encode(answer)
+        if LONG_NUMBER.search(line):
+            json.loads(line, parse_int=check_integer)
+    except (TypeError, ValueError) as error:
+        what = f"the result of `{request['f']}`" if request["type"] == "invoke" else "an operation"
+        raise TypeError(f"{what} does not fit into JSON, so convert it to a text: {error}") from None
+    return line
+
+
+def check_integer(digits: str) -> None:
+    if not -(2**63) <= int(digits) < 2**64:
+        raise ValueError(f"{digits} has more than 64 bits")
+
+
+def report(error: BaseException, role: Worker | Planner | None) -> Message:
+    """Returns the answer for a mistake in the test's own code."""
+    if not isinstance(role, Worker):
+        return {"type": "fail", "error": describe_exception(error)}
+
+    # The harness quotes the last line of a client's log.
+    sys.excepthook(type(error), error, error.__traceback__)
+    print(describe_exception(error), flush=True)
+    return {"type": "info", "error": "client-exception"}

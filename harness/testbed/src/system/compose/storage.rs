@@ -1,0 +1,183 @@
+//! The volumes, mounts, configs and secrets of a service.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use super::keys::{Notes, advice};
+use super::project::Project;
+use super::service::ComposeService;
+use super::tree::{Content, Node};
+use crate::system::MountedPath;
+use crate::system::placeholder::literal;
+
+/// A volume or a path of the machine, which other services may mount, too.
+pub(super) struct Store {
+    name: String,
+    /// Set if it begins empty, so that services can mount it together only in order to exchange files.
+    is_volume: bool,
+    is_read_only: bool,
+    place: Node,
+}
+
+impl ComposeService {
+    pub(super) fn read_storage(&mut self, keys: &mut Node, project: &mut Project) -> Result<(), String> {
+        // Of two entries with one target, the later one has come from a file that overrides the other.
+        let mut volumes = BTreeMap::new();
+        for entry in keys.take_items("volumes")? {
+            let mut entry = if entry.is_scalar() { long_form(&entry)? } else { entry };
+            volumes.insert(PathBuf::from(entry.require("target")?.text()?), entry);
+        }
+        for (target, entry) in volumes {
+            self.add_volume(target.display().to_string(), entry, project)?;
+        }
+
+        for entry in keys.take_texts("tmpfs")? {
+            let target = entry.split(':').next().unwrap_or_default().to_owned();
+            project.notes.without_effect.extend(entry.contains(':').then(|| "the options of tmpfs".to_owned()));
+            self.role.mounts.push(MountedPath { from: None, to: target, read_only: false });
+        }
+
+        for (kind, folder) in [("configs", "/"), ("secrets", "/run/secrets")] {
+            for entry in keys.take_items(kind)? {
+                self.add_file(kind, Path::new(folder), entry.into_long_form("source"), project)?;
+            }
+        }
+
+        if self.role.image.is_none() && !(self.role.volumes.is_empty() && self.role.mounts.is_empty()) {
+            return Err(keys.error(format!(
+                "`{}` has no image in which to mount anything. {}",
+                self.name,
+                advice("volumes")
+            )));
+        }
+        Ok(())
+    }
+
+    fn add_volume(&mut self, to: String, mut entry: Node, project: &mut Project) -> Result<(), String> {
+        let kind = entry.require("type")?.text()?;
+        let source = entry.take("source")?;
+        let read_only = entry.take_flag("read_only")? == Some(true);
+        project.notes.finish("volumes", &entry)?;
+
+        let store = |name, is_volume| Store { name, is_volume, is_read_only: read_only, place: entry.clone() };
+        match (kind.as_str(), source) {
+            ("tmpfs", _) => self.role.mounts.push(MountedPath { from: None, to, read_only }),
+            ("volume", None) => self.role.volumes.push(to),
+
+            ("volume", Some(name)) => {
+                let declaration = project.resource("volumes", &name)?;
+                project.notes.finish("volumes", &declaration)?;
+                project.notes.without_effect.extend(read_only.then(|| "volumes.read_only".to_owned()));
+
+                self.stores.push(store(name.text()?, true));
+                self.role.volumes.push(to);
+            }
+
+            ("bind", Some(source)) => {
+                let path = source.path()?;
+                let is_ordinary = path.is_dir() || path.is_file();
+                if !is_ordinary && (path.exists() || path.extension().is_some_and(|extension| extension == "sock")) {
+                    let why = "a node gets no socket or device of the machine";
+                    return Err(entry.error(format!(
+                        "{} cannot be mounted: {why}. {}",
+                        path.display(),
+                        advice("volumes")
+                    )));
+                }
+
+                // An engine would create a folder that is missing.
+                self.stores.push(store(path.display().to_string(), !is_ordinary));
+                match is_ordinary {
+                    true => {
+                        self.role.mounts.push(MountedPath { from: Some(path.display().to_string()), to, read_only })
+                    }
+                    false => self.role.volumes.push(to),
+                }
+            }
+            _ => return Err(entry.error("expected the `type` volume, tmpfs, or bind with a `source`")),
+        }
+        Ok(())
+    }
+
+    /// Adds a config or a secret, whose target begins at that folder.
+    fn add_file(&mut self, kind: &str, folder: &Path, mut entry: Node, project: &mut Project) -> Result<(), String> {
+        let name = entry.require("source")?;
+        let to = folder.join(entry.take_text("target")?.unwrap_or(name.text()?)).display().to_string();
+        project.notes.finish(kind, &entry)?;
+
+        let mut declaration = project.resource(kind, &name)?;
+        let file = declaration.take("file")?;
+        let variable = declaration.take_text("environment")?;
+        let content = declaration.take_text("content")?;
+        project.notes.finish(kind, &declaration)?;
+
+        if let Some(file) = file {
+            self.role.mounts.push(MountedPath { from: Some(file.path()?.display().to_string()), to, read_only: true });
+            return Ok(());
+        }
+
+        let content = content.as_ref().or_else(|| declaration.source.variables.get(variable.as_ref()?));
+        let missing = || declaration.error("expected `file`, `content`, or `environment` with a variable that is set");
+        let mut content = literal(content.ok_or_else(missing)?);
+
+        if let Some(variable) = variable {
+            project.notes.secrets.take(&variable, &mut content);
+        }
+        self.role.files.insert(to, content);
+        Ok(())
+    }
+}
+
+/// Converts `[SOURCE:]TARGET[:OPTIONS]`.
+fn long_form(entry: &Node) -> Result<Node, String> {
+    let text = entry.text()?;
+    let (source, target, options) = match text.split(':').collect::<Vec<_>>()[..] {
+        [target] => (None, target, ""),
+        [source, target] if !source.is_empty() => (Some(source), target, ""),
+        [source, target, options] if !source.is_empty() => (Some(source), target, options),
+        _ => return Err(entry.error(format!("`{text}` is no volume: expected SOURCE:TARGET"))),
+    };
+
+    let is_path = source.is_some_and(|source| source.starts_with(['.', '/', '~']));
+    let has = |option| options.split(',').any(|given| given == option);
+    let mut fields = vec![
+        ("type", entry.with_scalar(if is_path { "bind" } else { "volume" })),
+        ("source", entry.with_scalar(source)),
+        ("target", entry.with_scalar(target)),
+        ("read_only", entry.with_scalar(has("ro"))),
+    ];
+    fields.extend(has("nocopy").then(|| ("volume", entry.clone())));
+
+    Ok(entry.with(Content::Map(fields.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())))
+}
+
+/// Refuses a volume through which nodes would exchange files. Each has a copy of its own, so a correct application
+/// would seem to lose them. A folder of the machine is only named, since it mostly has the application's code.
+pub(super) fn check_sharing(services: &[ComposeService], notes: &mut Notes) -> Result<(), String> {
+    let mut uses: BTreeMap<&str, Vec<&Store>> = BTreeMap::new();
+    for service in services {
+        for store in &service.stores {
+            let nodes = usize::from(service.role.count.unwrap_or(1));
+            uses.entry(&store.name).or_default().extend(std::iter::repeat_n(store, nodes));
+        }
+    }
+
+    let mut folders = BTreeSet::new();
+    for (name, stores) in uses.into_iter().filter(|(_, stores)| stores.len() > 1) {
+        let Some(written) = stores.iter().find(|store| !store.is_read_only) else { continue };
+        if written.is_volume {
+            let why = "but each mount would get a folder of its own";
+            return Err(written
+                .place
+                .error(format!("`{name}` is mounted several times, {why}. {}", advice("volumes"))));
+        }
+        folders.insert(name);
+    }
+
+    if !folders.is_empty() {
+        notes
+            .sentences
+            .push(format!("nodes do not see each other's changes in {}", Vec::from_iter(folders).join(", ")));
+    }
+    Ok(())
+}

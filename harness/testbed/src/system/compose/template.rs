@@ -1,0 +1,65 @@
+//! The files that `grudge init` writes beside a Compose file.
+
+use std::path::{Path, PathBuf};
+
+use super::project::{Project, read_text};
+use super::service::ComposeService;
+use super::{EXTENSION, file_beside, translate};
+
+const TEST_NAME: &str = "plan.py";
+const TEST: &str = include_str!("plan.py");
+
+/// The port of a service that lists none, for the user to correct.
+const GUESSED_PORT: u16 = 8000;
+
+/// A file to be written.
+pub struct NewFile {
+    pub path: PathBuf,
+    pub text: String,
+}
+
+/// Returns the files that a Compose file still needs in order to be tested. With a `protocol` that Grudge has clients
+/// for, it needs no test in Python.
+///
+/// # Errors
+/// The file cannot be used.
+pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> Result<Vec<NewFile>, String> {
+    let mut project = Project::read(file, &read_text(file)?)?;
+    if project.settings.is_some() {
+        return Ok(Vec::new());
+    }
+
+    let services = translate(&mut project)?;
+    let front = front_of(&services, port);
+    let port = port.or_else(|| front.role.ports.as_ref()?.first().copied()).unwrap_or(GUESSED_PORT);
+    let client = match protocol {
+        Some(protocol) => format!("protocol: {protocol:?}"),
+        None => format!("# What they do, and what must hold.\n  python: {TEST_NAME}"),
+    };
+
+    let path = file_beside(file);
+    let settings = format!(
+        "{EXTENSION}:\n  # The services that clients call, and the port inside their containers.\n  \
+         clients: [{:?}]\n  client-port: {port}\n  {client}\n",
+        front.name
+    );
+    if path.exists() {
+        return Err(format!("{} exists, so add these lines to it:\n{settings}", path.display()));
+    }
+
+    let text = format!("# Only Grudge reads this file. It may also override keys of the `services`.\n{settings}");
+    let test = NewFile { path: file.with_file_name(TEST_NAME), text: TEST.to_owned() };
+    let test = Some(test).filter(|test| protocol.is_none() && !test.path.exists());
+    Ok([NewFile { path, text }].into_iter().chain(test).collect())
+}
+
+/// Guesses the service that clients call: one with ports, for which no other waits, and which the user builds.
+fn front_of(services: &[ComposeService], port: Option<u16>) -> &ComposeService {
+    let rank = |service: &&ComposeService| {
+        let role = &service.role;
+        let has_port = role.ports.iter().flatten().any(|listed| port.is_none_or(|port| port == *listed));
+        let mut awaited = services.iter().flat_map(|other| other.role.after.iter().chain(&other.role.after_start));
+        (role.once, !has_port, awaited.any(|name| role.name.as_ref() == Some(name)), role.build.is_none())
+    };
+    services.iter().min_by_key(rank).expect("a project has a service")
+}

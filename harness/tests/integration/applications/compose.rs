@@ -1,0 +1,167 @@
+//! Compose files that run. A service that finds itself otherwise than under an engine exits, which fails the start.
+
+use std::process::Command;
+
+use super::Project;
+use crate::binary::is_installed;
+
+const SHORT: &str = "test compose.yaml --faults none --time 1s --seed 1";
+
+/// Describes a Redis that clients call, and these further services.
+fn beside_redis(services: &str) -> Option<Project> {
+    let project = Project::with_images(&["redis"])?;
+    let first = "
+name: app
+x-grudge: { clients: [db], protocol: redis }
+services:
+  db:
+    image: ./redis
+    command: redis-server --protected-mode no --appendonly yes --appendfsync always
+    ports: ['16379:6379']
+    networks: { default: { aliases: [store] } }
+    healthcheck: { test: redis-cli ping }";
+
+    project.write("compose.yaml", &format!("{first}{services}"));
+    Some(project)
+}
+
+/// Returns a service that is healthy once this script has succeeded.
+fn checking(script: &str, keys: &str) -> String {
+    let command = ["sh", "-exc", &format!("{script}; : >/tmp/done; exec sleep 1000")];
+    format!("\n  worker: {{ image: ./redis, command: {command:?}, healthcheck: {{ test: cat /tmp/done }}, {keys} }}")
+}
+
+#[test]
+fn a_service_starts_after_the_job_that_waits_for_the_database() {
+    let job = "
+  migrate:
+    image: ./redis
+    command: redis-cli -h db set schema {id}
+    depends_on: { db: { condition: service_healthy } }";
+    let after = "depends_on: { migrate: { condition: service_completed_successfully } }";
+    let worker = checking("test $(redis-cli -h store get schema) = '{'id}", after);
+
+    let Some(project) = beside_redis(&format!("{worker}{job}")) else { return };
+    project.expect(SHORT, 0, &["2 nodes"]);
+}
+
+#[test]
+fn a_job_that_fails_ends_the_start() {
+    let job = "\n  migrate: { image: ./redis, command: cat no-schema, x-grudge: { once: true } }";
+    let Some(project) = beside_redis(job) else { return };
+    project.expect(SHORT, 255, &["failed on job-migrate", "no-schema"]);
+}
+
+#[test]
+fn a_service_has_its_host_name_user_and_first_process() {
+    let script =
+        "test $(cat /etc/hostname)-$$HOSTNAME-$$PWD = box-box-/work; test ! -O /bin/sh; echo hello >/proc/1/fd/1";
+    let Some(project) = beside_redis(&checking(script, "hostname: box, user: nobody, working_dir: /work")) else {
+        return;
+    };
+    project.expect(SHORT, 0, &[]);
+}
+
+#[test]
+fn a_mounted_path_of_the_machine_is_never_changed() {
+    let script = "echo new >>/folder/file; echo new >>/file; test $(cat /folder/file)-$(cat /file) = oldnew-oldnew; \
+                  test ! -w /fixed/file -a ! -w /fixed-file; : >/missing/file";
+    let volumes =
+        "volumes: [./src:/folder, ./src/file:/file, ./src:/fixed:ro, ./src/file:/fixed-file:ro, ./no:/missing]";
+    let Some(project) = beside_redis(&checking(script, volumes)) else { return };
+
+    project.write("src/file", "old");
+    project.expect(SHORT, 0, &[]);
+    assert_eq!(project.read("src/file"), "old");
+    assert!(!project.folder.path().join("no").exists());
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
+    let fails_once = "test -e /tmp/failed && exec sleep 1000; : >/tmp/failed; sleep 1; exit 1";
+    let table = [
+        (fails_once, "on-failure", 0, "processes: valid"),
+        (fails_once, "no", 1, "exit code 1"),
+        ("sleep 1", "on-failure", 0, "processes: valid"),
+        ("sleep 1", "always", 0, "processes: valid"),
+        ("sleep 1; exit 1", "always", 1, "again and again"),
+    ];
+
+    for (script, policy, code, text) in table {
+        let worker = format!("\n  worker: {{ image: ./redis, command: [sh, -c, {script:?}], restart: '{policy}' }}");
+        let Some(project) = beside_redis(&worker) else { return };
+        project.expect("sim compose.yaml --faults none --time 4s --seed 1", code, &[text]);
+    }
+}
+
+#[test]
+fn a_partition_can_cut_only_the_links_between_two_services() {
+    let Some(project) = beside_redis("\n  a: { image: ./redis }\n  b: { image: ./redis }") else { return };
+    let line = "test compose.yaml --faults partition:db/b --time 2s --fault-gap 500ms --fault-hold 200ms --seed 1";
+
+    project.expect(line, 0, &[]);
+    let schedule = project.read("store/app-register/latest/schedule.toml");
+    assert!(schedule.contains("n3") && !schedule.contains("n2"), "{schedule}");
+}
+
+#[test]
+fn the_peers_of_a_fault_of_packets_can_be_a_service() {
+    let Some(project) = beside_redis("\n  a: { image: ./redis }\n  b: { image: ./redis }") else { return };
+    let step = "when.at = '100ms'\nhold = '200ms'\nfault.packets = { targets.role = 'db', peers = ['b'], loss = 50 }";
+
+    project.write("slow.toml", &format!("system = 'compose.yaml'\ntime = '1s'\nseed = 1\n[[script]]\n{step}"));
+    project.expect("test slow.toml", 0, &["to and from n3"]);
+}
+
+#[test]
+fn an_image_that_is_to_be_built_is_not_fetched() {
+    let Some(project) = beside_redis("\n  never-built: { build: . }") else { return };
+    project.expect(SHORT, 254, &["run `docker compose build never-built`"]);
+}
+
+#[test]
+fn init_writes_what_a_compose_file_lacks() {
+    let Some(project) = Project::with_images(&["redis"]) else { return };
+    project.write("compose.yaml", "services: { db: { image: ./redis, expose: [6379] } }");
+
+    project.expect(SHORT, 254, &["`grudge init compose.yaml` writes one"]);
+    project.expect("init compose.yaml --protocol redis", 0, &["written: compose.grudge.yaml", "The system runs"]);
+}
+
+/// Copies the example of the manual, with these mistakes.
+fn shop(mistakes: &str) -> Option<Project> {
+    let import = Command::new("/usr/bin/python3").args(["-Ic", "import flask, psycopg2, redis, waitress"]).output();
+    if !is_installed("postgres") || !import.is_ok_and(|output| output.status.success()) {
+        grudge_testing::skip("postgres", "the packages of the shop are not installed: make test-setup");
+        return None;
+    }
+
+    let project = Project::with_images(&["redis", "postgres", "shop"])?;
+    for name in ["compose.yaml", "plan.py"] {
+        project.copy(&format!("../../../../docs/examples/shop/{name}"), name);
+    }
+    project.copy("shop.grudge.yaml", "compose.grudge.yaml");
+    project.write(".env", &format!("MISTAKES={mistakes}"));
+    Some(project)
+}
+
+#[test]
+fn the_shop_loses_a_message_unless_it_has_an_outbox() {
+    let line =
+        "test compose.yaml --faults kill:redis --time 4s --fault-gap 1s --fault-hold 2s --concurrency 4 --seed 1";
+    let Some(project) = shop("message") else { return };
+    project.expect(line, 1, &["never sent to the warehouse"]);
+
+    project.write(".env", "MISTAKES=");
+    project.expect(line, 0, &["orders reach the warehouse: valid"]);
+}
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_search_finds_each_mistake_of_the_shop() {
+    for (mistake, check) in [("retry", "charged once"), ("lock", "sold once"), ("message", "reach the warehouse")] {
+        let Some(project) = shop(mistake) else { return };
+        project.expect("explore compose.yaml --until-failure --budget 10m --jobs 1 --shrink 0s --seed 1", 1, &[check]);
+    }
+}

@@ -1,0 +1,84 @@
+//! Tests in Python, on a Redis server.
+
+use std::process::Command;
+
+use super::{Project, fixture};
+use crate::binary::printed;
+
+const KILLS: &str = "--faults kill --time 2s --fault-gap 700ms --fault-hold 200ms --rate 100 --concurrency 2 --seed 1";
+const NO_FAULTS: &str = "--faults none --time 1s --recovery 2s --concurrency 2 --seed 1";
+
+/// Describes a server that keeps its writes or not, with that plan of `counters.py`.
+fn counters(plan: &str, keeps_writes: &str) -> Option<Project> {
+    let project = Project::with_images(&[])?;
+    let command = ["redis-server", "--protected-mode", "no", "--appendonly", keeps_writes, "--appendfsync", "always"];
+    let keys = format!("command = {command:?}\npython = 'counters.py:{plan}'");
+
+    project.write("kv.toml", &format!("name = 'kv'\nclient-port = 6379\nnodes.usual = 1\n{keys}"));
+    project.copy("counters.py", "counters.py");
+    Some(project)
+}
+
+#[test]
+fn a_correct_server_satisfies_the_model_and_the_invariant() {
+    let Some(project) = counters("plan", "yes") else { return };
+    let verdicts = ["linearizable counter: valid", "sums are unique: valid"];
+
+    project.expect(&format!("test kv.toml {KILLS}"), 0, &verdicts);
+    project.expect("check store/kv-plan/latest", 0, &verdicts);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn lost_writes_violate_both_in_simulation() {
+    let Some(project) = counters("plan", "no") else { return };
+    project.expect(&format!("sim kv.toml {KILLS}"), 1, &["linearizable counter: invalid", "was returned twice"]);
+}
+
+#[test]
+fn a_script_gets_the_results_of_its_operations() {
+    let Some(project) = counters("scripted", "no") else { return };
+    project.expect(&format!("test kv.toml {NO_FAULTS} --timeout 20s"), 0, &["each worker has doubled: valid"]);
+}
+
+#[test]
+fn an_exception_is_the_users_and_has_its_place() {
+    for part in ["open", "invoke", "generator", "model", "invariant"] {
+        let Some(project) = counters(&format!("wrong_{part}"), "no") else { return };
+        let line = project.read("counters.py").lines().position(|line| line.contains("oops")).expect("it is there") + 1;
+
+        let place = format!("counters.py:{line}, in mistake: KeyError: 'oops'");
+        project.expect(&format!("test kv.toml {NO_FAULTS}"), 2, &[&place]);
+    }
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn nothing_but_refusals_in_the_end_is_no_violation() {
+    let Some(project) = counters("sold_out", "no") else { return };
+    project.expect(&format!("sim kv.toml {NO_FAULTS}"), 2, &["failed with `sold-out`, which may be the right answer"]);
+}
+
+#[test]
+fn a_file_without_its_plan_is_refused() {
+    let Some(project) = counters("other", "no") else { return };
+    project.expect("test kv.toml", 254, &["must assign a Plan to `other`"]);
+}
+
+#[test]
+fn pytest_runs_tests_and_checks_histories() {
+    if !Command::new("python3").args(["-c", "import pandas, pytest"]).output().is_ok_and(|it| it.status.success()) {
+        return grudge_testing::skip("python", "pytest and pandas are not installed: make python");
+    }
+
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let output = Command::new("python3")
+        .args(["-Bm", "pytest", "-p", "grudge.pytest_plugin", "-p", "no:cacheprovider"])
+        .arg(fixture("test_plugin.py"))
+        .env("PYTHONPATH", fixture("../../../python"))
+        .env("GRUDGE", env!("CARGO_BIN_EXE_grudge"))
+        .current_dir(&folder)
+        .output()
+        .expect("it has run before");
+    assert!(output.status.success(), "{}", printed(&output));
+}

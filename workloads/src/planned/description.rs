@@ -1,0 +1,88 @@
+//! The answer to the request `plan`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Session;
+use super::checks::CheckDescription;
+use super::generators::{Drawn, Scripted, Source};
+use crate::operation::{Invocation, intern};
+use crate::plan::{Gen, Objects};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) struct PlanDescription {
+    pub main: GenDescription,
+    pub last: Option<GenDescription>,
+    #[serde(default)]
+    pub checks: Vec<CheckDescription>,
+    pub integrity: Option<Objects>,
+    #[serde(default)]
+    pub passed_over: Vec<String>,
+}
+
+/// A [`Gen`]. Times are milliseconds, and a source is the planner's number for a piece of its code.
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum GenDescription {
+    Draw(u64),
+    Script(u64),
+    Sequence(Vec<OperationDescription>),
+    Repeat(OperationDescription),
+    Sleep(u32),
+    Mix(Vec<(u32, GenDescription)>),
+    Phases(Vec<GenDescription>),
+    Limit(usize, Box<GenDescription>),
+    TimeLimit(u32, Box<GenDescription>),
+    Stagger(u32, Box<GenDescription>),
+    EachKey(usize, Box<GenDescription>),
+    EachUsedKey(Box<GenDescription>),
+    EachWorker(Box<GenDescription>),
+    UntilOk(Box<GenDescription>),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OperationDescription {
+    f: String,
+    key: Option<String>,
+    #[serde(default)]
+    value: Value,
+}
+
+impl From<OperationDescription> for Invocation {
+    fn from(OperationDescription { f, key, value }: OperationDescription) -> Invocation {
+        Invocation { f: intern(&f), key, value }
+    }
+}
+
+impl GenDescription {
+    pub(super) fn build(self, session: &Arc<Session>) -> Gen {
+        let time = |milliseconds: u32| Duration::from_millis(milliseconds.into());
+        let source = |number| Source { session: Arc::clone(session), number };
+
+        match self {
+            GenDescription::Draw(number) => Drawn::generator(source(number)),
+            GenDescription::Script(number) => Scripted::generator(source(number)),
+            GenDescription::Sequence(operations) => Gen::sequence(operations.into_iter().map(Invocation::from)),
+            GenDescription::Repeat(operation) => Gen::repeat(operation.into()),
+            GenDescription::Sleep(length) => Gen::sleep(time(length)),
+
+            GenDescription::Mix(parts) => {
+                Gen::weighted(parts.into_iter().map(|(weight, part)| (weight, part.build(session))))
+            }
+            GenDescription::Phases(phases) => Gen::phases(phases.into_iter().map(|phase| phase.build(session))),
+
+            GenDescription::Limit(count, inner) => inner.build(session).limit(count),
+            GenDescription::TimeLimit(length, inner) => inner.build(session).time_limit(time(length)),
+            GenDescription::Stagger(mean, inner) => inner.build(session).stagger(time(mean.max(1))),
+            GenDescription::EachKey(open, inner) => inner.build(session).each_key(open),
+            GenDescription::EachUsedKey(inner) => inner.build(session).each_used_key(),
+            GenDescription::EachWorker(inner) => inner.build(session).each_worker(),
+            GenDescription::UntilOk(inner) => inner.build(session).until_ok(),
+        }
+    }
+}

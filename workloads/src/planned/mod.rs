@@ -1,0 +1,84 @@
+//! The workload that a client program plans itself, in any language.
+//!
+//! One more process of that program, the planner, describes a [`Plan`]. What is code in it stays there: the harness asks
+//! for the next operations, the steps of a model and the verdict of an invariant. `docs/plans.md` specifies the lines.
+
+mod checks;
+mod description;
+mod generators;
+mod refusals;
+pub mod step;
+
+use std::sync::{Arc, OnceLock};
+
+use grudge_checkers::diagnosis::Diagnosis;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::check::Check;
+use crate::plan::{Gen, Plan};
+use crate::workload::{Behaviour, Setup, WorkloadInfo};
+use description::PlanDescription;
+
+/// The name of the workload.
+pub const NAME: &str = "plan";
+
+/// It is in no list of workloads, since it has no operations and no checks without its program.
+pub(crate) const INFO: WorkloadInfo =
+    WorkloadInfo::new(NAME, "the plan of the client program", |setup| Plan::new(Gen::sequence([])).build(setup));
+
+/// The process that has the generators and checks of a plan. An error is a sentence for the program's author.
+pub trait Planner: Send + Sync {
+    /// Returns its answer to the request `plan`.
+    fn description(&self) -> Result<String, String>;
+
+    /// Starts it unless it runs, so that the first operation need not wait for that.
+    fn start(&self) -> Result<(), String>;
+
+    /// Sends a request, and waits for the line that answers it.
+    fn ask(&self, request: &Value) -> Result<String, String>;
+}
+
+/// What the generators and checks of one run share.
+struct Session {
+    planner: Arc<dyn Planner>,
+    /// The first failure of a generator. The history is then not the one that the checks were written for.
+    failure: OnceLock<String>,
+}
+
+impl Session {
+    fn ask<T: DeserializeOwned>(&self, request: &Value) -> Result<T, String> {
+        parse(&self.planner.ask(request)?)
+    }
+}
+
+fn parse<T: DeserializeOwned>(answer: &str) -> Result<T, String> {
+    serde_json::from_slice(answer.as_bytes()).map_err(|error| {
+        format!("`{}` is no valid answer of a planner: {error}", String::from_iter(answer.chars().take(200)))
+    })
+}
+
+/// Builds the generators and checks of one run.
+pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Behaviour, String> {
+    let PlanDescription { main, last, checks, integrity, passed_over } = parse(&planner.description()?)?;
+    let session = Arc::new(Session { planner, failure: OnceLock::new() });
+
+    let has_last_phase = last.is_some();
+    let mut plan = Plan::new(main.build(&session));
+    if let Some(last) = last {
+        plan = plan.finally(last.build(&session));
+    }
+    if let Some(objects) = integrity {
+        plan = plan.with_integrity(objects);
+    }
+    for name in passed_over {
+        plan = plan.passing_over(crate::operation::intern(&name));
+    }
+    for (number, check) in checks.into_iter().enumerate() {
+        plan = plan.check(check.build(number, &session)?);
+    }
+
+    let mut behaviour = plan.build(setup);
+    behaviour.checks.insert(0, Check::optional("workload", move |_| session.failure.get().map(Diagnosis::unknown)));
+    Ok(if has_last_phase { behaviour } else { refusals::tolerate(behaviour, setup.options.recovery()) })
+}
