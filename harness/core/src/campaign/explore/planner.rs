@@ -176,7 +176,7 @@ impl Planner {
         let mut scouts = Scouts::default();
         if !crashes.is_empty() {
             let scale = log.medians().scale(space.base());
-            let rehearsals = [Drill::Maintenance, Drill::CatchUp].into_iter();
+            let rehearsals = scouts::rehearsals(&space).into_iter();
             prepared.extend(rehearsals.filter_map(|drill| scouts::of_drill(drill, &space, scale, &mut rng)));
             prepared.reverse();
 

@@ -25,7 +25,12 @@ const ATTEMPTS_IN_RECOVERY: i32 = 3;
 
 /// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
 const RECURRING_DRILLS: [Drill; 3] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart];
-/// Each of them is one in so many of the tests between those of the tour.
+/// The same for an application. What a service is doing when it is paused is luck, too.
+const APPLICATION_DRILLS: [Drill; 4] =
+    [Drill::ServiceOutages, Drill::ServiceOutages, Drill::IdleCrashes, Drill::HardStart];
+/// The operations a second with which the services of an application are mostly in the middle of a request.
+const BUSY_RATE: f64 = 70.0;
+/// Each recurring drill is one in so many of the tests between those of the tour.
 const DRILL_PERIOD: usize = 16;
 
 /// The tests that take turns with the tour, since a slow system would otherwise spend its budget on them.
@@ -57,8 +62,9 @@ impl Scouts {
             return Some(test);
         }
 
-        let drill = *RECURRING_DRILLS.get(self.drill_turns.as_mut()?.next()?)?;
-        let test = of_drill(drill, space, scale, rng)?;
+        let turn = self.drill_turns.as_mut()?.next()?;
+        let drill = if is_application(space) { APPLICATION_DRILLS.get(turn) } else { RECURRING_DRILLS.get(turn) };
+        let test = of_drill(*drill?, space, scale, rng)?;
         Some(TestSpec { seed: draw_seed(rng), ..test })
     }
 }
@@ -91,25 +97,41 @@ fn of_parameters(space: &SearchSpace, rng: &mut ChaCha8Rng) -> Vec<TestSpec> {
 pub(super) fn of_drill(drill: Drill, space: &SearchSpace, scale: TimeScale, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
     let nodes = space.nodes.iter().map(|(nodes, _)| *nodes).filter(|nodes| *nodes >= drill.min_nodes()).min()?;
     let mut test = plain_test(space, nodes);
+    if drill == Drill::ServiceOutages && !space.is_fixed() {
+        test.rate = test.rate.map(|rate| rate.max(BUSY_RATE));
+    }
 
     let cues = Cues::default();
     let palette = space.palette(&test, scale, &cues);
     test.script = palette.drill(drill, rng);
 
     let estimate = palette.length(&test.script);
-    let last_outage = test.script.last()?.hold?;
+    let longest_outage = test.script.iter().filter_map(|step| step.hold).max()?;
 
     match drill.aim() {
         // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
         // still have room for several attempts.
         DrillAim::LateAnswers if !space.is_fixed() => {
-            let patience = SignedDuration::try_from(last_outage + 2 * scale.recovery()).ok()?;
+            let patience = SignedDuration::try_from(longest_outage + 2 * scale.recovery()).ok()?;
             test.timeout = test.timeout.max(patience.min(test.recovery / ATTEMPTS_IN_RECOVERY));
         }
         DrillAim::Losses => test = space.showing_each_loss(test),
         DrillAim::LateAnswers | DrillAim::RareWork => {}
     }
     Some(space.fitted_to_script(test, estimate))
+}
+
+/// Returns the drills that come before all other tests.
+pub(super) fn rehearsals(space: &SearchSpace) -> [Drill; 2] {
+    match is_application(space) {
+        true => [Drill::ServiceOutages, Drill::Maintenance],
+        false => [Drill::Maintenance, Drill::CatchUp],
+    }
+}
+
+/// Returns true if the nodes are different services, and no replicas of one.
+fn is_application(space: &SearchSpace) -> bool {
+    space.system.fixed_size().is_some() && !space.has_leader()
 }
 
 fn plain_test(space: &SearchSpace, nodes: usize) -> TestSpec {

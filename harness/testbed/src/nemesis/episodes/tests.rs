@@ -205,3 +205,9 @@ fn a_succession_needs_a_majority_without_two_nodes() {
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 5), [FaultKind::Kill; 3]);
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 4), []);
 }
+
+#[test]
+fn each_service_is_paused_and_loses_its_answers() {
+    let outages = [FaultKind::Pause, FaultKind::Partition, FaultKind::Reset];
+    assert_eq!(kinds_in(Drill::ServiceOutages, &outages, 2), outages.repeat(2));
+}

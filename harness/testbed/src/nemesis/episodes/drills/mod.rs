@@ -5,6 +5,7 @@ mod hard_start;
 mod idle_crashes;
 mod leader_outages;
 mod rehearsals;
+mod service_outages;
 mod succession;
 
 use super::sketch::Sketch;
@@ -24,6 +25,8 @@ pub enum Drill {
     Succession,
     /// A node starts while its disk fails.
     HardStart,
+    /// Each node of an application meets each plain outage.
+    ServiceOutages,
 }
 
 /// What a drill is meant to show. That decides which clients suit it.
@@ -41,7 +44,7 @@ impl Drill {
     pub fn aim(self) -> DrillAim {
         match self {
             Drill::Maintenance | Drill::CatchUp => DrillAim::RareWork,
-            Drill::LeaderOutages => DrillAim::LateAnswers,
+            Drill::LeaderOutages | Drill::ServiceOutages => DrillAim::LateAnswers,
             Drill::IdleCrashes | Drill::Succession | Drill::HardStart => DrillAim::Losses,
         }
     }
@@ -50,7 +53,7 @@ impl Drill {
     pub fn min_nodes(self) -> usize {
         match self {
             Drill::Maintenance | Drill::IdleCrashes | Drill::HardStart => 1,
-            Drill::LeaderOutages => 2,
+            Drill::LeaderOutages | Drill::ServiceOutages => 2,
             Drill::CatchUp => 3,
             // A majority goes on while two nodes are away.
             Drill::Succession => 5,
@@ -67,6 +70,7 @@ impl Drill {
             Drill::IdleCrashes => idle_crashes::draw(sketch),
             Drill::Succession => succession::draw(sketch),
             Drill::HardStart => hard_start::draw(sketch),
+            Drill::ServiceOutages => service_outages::draw(sketch),
         }
     }
 }
