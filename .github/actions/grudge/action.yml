@@ -3,7 +3,7 @@ description: Runs a suite and a search on your system, compares them with the ni
 
 inputs:
   archive:
-    description: The address of a release's archive. Without it, Grudge is built from the source of this action.
+    description: The address of a release's archive, wheel or Debian package. Without it, Grudge is built from the source of this action.
   sha256:
     description: The checksum of that archive.
   suite:
