@@ -86,7 +86,6 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
 
     /// Opens the log for a new life.
     pub(super) fn open(&mut self) -> Result<Recovered<T>, WalError> {
-        self.files.set_faults(FileFaults::default());
         let (wal, recovered) = self.open_log()?;
         self.wal = Some(wal);
         Ok(recovered)
@@ -159,6 +158,9 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> SimDisk<T> {
         if fork.random_ratio(1, CRASHES_PER_FALSE_START) {
             self.make_false_start(how, &mut fork);
         }
+
+        // These faults stand for the end of a process. Whoever reads the files next must not meet them.
+        self.files.set_faults(FileFaults::default());
     }
 
     /// Lets another process crash while it opens the log or begins a segment. Both take no simulated time, and no run

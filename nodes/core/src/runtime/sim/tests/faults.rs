@@ -343,3 +343,14 @@ fn a_fault_of_one_node_moves_nothing_between_others() {
     assert!(without.len() > 100);
     assert_eq!(lines_of_n2(true), without);
 }
+
+#[test]
+fn a_backup_has_what_was_durable_wherever_the_kill_has_hit() {
+    for seed in 0..32 {
+        let mut world = world(seed, Flaw::None, SimOptions::calm(1));
+        world.request(N1, 7);
+        run(&mut world, SECOND);
+
+        assert_eq!(world.back_up(N1).map(|log| log.records), Some(vec![7]), "seed {seed}");
+    }
+}

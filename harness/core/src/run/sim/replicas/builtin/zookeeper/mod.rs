@@ -53,9 +53,9 @@ impl SimReplica for znode::ZkReplica {
     }
 
     fn restore(world: &mut World<Self>) -> Result<(), &'static str> {
-        // If no log can be read, the nodes report that at their next start.
-        let logs = world.ids().into_iter().filter_map(|node| world.back_up(node));
-        if let Some(latest) = logs.max_by_key(|log| backup::recency(&log.records)) {
+        // A log that cannot be read may be the latest. Its node reports the damage at its next start.
+        let logs: Option<Vec<_>> = world.ids().into_iter().map(|node| world.back_up(node)).collect();
+        if let Some(latest) = logs.into_iter().flatten().max_by_key(|log| backup::recency(&log.records)) {
             world.restore(|node| backup::restored_log(&latest, node));
         }
         Ok(())
