@@ -26,6 +26,7 @@
 #                      and GRUDGE_BEFORE=PATH for another binary beside this one
 # make bench-stock     the replicas with stock clients: rates beside the originals, observers, and a million keys; ONLY=raft for one
 # make bench-runner    how many operations a second the runner records, by itself, and that its memory does not grow
+# make bench-plans     the rate of a test in Python, beside that of the built-in clients
 # make bench-porcupine  registers with repeated values beside Porcupine
 # make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
 # make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
@@ -45,7 +46,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
@@ -87,6 +88,9 @@ bench-mutants: cargo python
 	target/python/bin/pip install --quiet --disable-pip-version-check -r harness/benches/mutants/requirements.txt
 	$(MUTANTS) build
 	$(MUTANTS) search $(if $(UNSEEN),--unseen)
+
+bench-plans: build
+	python3 harness/benches/plans.py $(GRUDGE)
 
 # PORCUPINE is a checkout of it, and `go` has to be installed.
 bench-porcupine: build
@@ -266,7 +270,7 @@ ruff: python
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
-	  $(PYTHON_PACKAGE) docs/examples/shop harness/tests/integration/applications \
+	  $(PYTHON_PACKAGE) harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.

@@ -167,20 +167,23 @@ pub fn extend(own: &[WorkloadInfo]) -> Result<(), String> {
 /// people.
 pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) -> Result<Workload, Unsupported> {
     let binding = binding.into();
-    let planner = planner(name, &binding);
-    let info = if planner.is_some() { &planned::INFO } else { info(name, &binding)? };
+    let source = Source::of(name, &binding)?;
+    let (name, program) = match &source {
+        Source::Listed(info) => (info.name, info.program),
+        Source::Planned { .. } => (planned::NAME, Program::PerProtocol),
+    };
     if options.workers == 0 || options.keys == Some(0) || options.rate.is_some_and(|rate| rate.is_nan() || rate <= 0.0)
     {
-        return Err(Unsupported::Options { name: info.name });
+        return Err(Unsupported::Options { name });
     }
 
-    let connect = clients(info, &binding);
+    let (connect, planner) = match &source {
+        Source::Listed(info) => (clients(info, &binding), None),
+        Source::Planned { asks, planner } => (Arc::clone(asks), Some(Arc::clone(planner))),
+    };
     let is_ephemeral = binding.protocol().is_some_and(Protocol::is_ephemeral);
     let setup = Setup { options, clients: &*connect, reads: binding.reads(), is_ephemeral };
-    let Behaviour { main, liveness, mut checks } = match planner {
-        Some(planner) => planned::build(planner, &setup).map_err(Unsupported::Plan)?,
-        None => (info.build)(&setup),
-    };
+    let Behaviour { main, liveness, mut checks } = source.build(&setup)?;
 
     let of_protocol = binding.protocol().is_some_and(Protocol::numbers_writes).then_some(VersionScope::Global);
     let promise = options.versions.or(of_protocol);
@@ -197,22 +200,41 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     }
 
     let overtime = options.overtime.clone();
-    let workload = Workload { name: info.name, connect, program: info.program, main, overtime, liveness, checks };
+    let workload = Workload { name, connect, program, planner, main, overtime, liveness, checks };
     check_options(&workload, options)?;
-    check_client_options(info, &workload, &binding, options)?;
+    if let Source::Listed(info) = source {
+        check_client_options(info, &workload, &binding, options)?;
+    }
     Ok(workload)
 }
 
-/// Returns true if that name means the plan of a client program. A program in Rust may have taken it for a workload.
-#[must_use]
-pub fn is_planned(name: &str) -> bool {
-    name == planned::NAME && all().all(|info| info.name != name)
+/// Where the generators and checks of a workload come from.
+enum Source {
+    Listed(&'static WorkloadInfo),
+    /// The client program has them.
+    Planned {
+        asks: Arc<dyn Connect>,
+        planner: Arc<dyn planned::Planner>,
+    },
 }
 
-fn planner(name: &str, binding: &ClientBinding) -> Option<Arc<dyn planned::Planner>> {
-    match binding {
-        ClientBinding::External(_, asks) if is_planned(name) => asks.planner(),
-        _ => None,
+impl Source {
+    fn of(name: &str, binding: &ClientBinding) -> Result<Source, Unsupported> {
+        // The list comes first, since a program in Rust may have taken the name `plan` for a workload.
+        let listed = info(name, binding);
+        if let (Err(Unsupported::Unknown { .. }), ClientBinding::External(_, asks)) = (&listed, binding)
+            && let Some(planner) = asks.planner().filter(|_| name == planned::NAME)
+        {
+            return Ok(Source::Planned { asks: Arc::clone(asks), planner });
+        }
+        listed.map(Source::Listed)
+    }
+
+    fn build(&self, setup: &Setup<'_>) -> Result<Behaviour, Unsupported> {
+        match self {
+            Source::Listed(info) => Ok((info.build)(setup)),
+            Source::Planned { planner, .. } => planned::build(Arc::clone(planner), setup).map_err(Unsupported::Plan),
+        }
     }
 }
 

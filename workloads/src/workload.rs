@@ -67,6 +67,8 @@ pub struct Workload {
     pub connect: Arc<dyn Connect>,
     /// Its own client code.
     pub program: Program,
+    /// The process that has its generators and checks, if it is the plan of a client program.
+    pub planner: Option<Arc<dyn crate::planned::Planner>>,
     /// The main phase.
     pub main: Box<dyn Generator<Invocation>>,
     /// The means to extend the main phase.

@@ -6,6 +6,7 @@ pub mod clock;
 pub mod container;
 pub mod disk;
 pub mod locked_folder;
+pub mod mutex;
 pub mod net;
 pub mod programs;
 pub mod resting_thread;

@@ -16,16 +16,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::check::Check;
-use crate::plan::{Gen, Plan};
-use crate::workload::{Behaviour, Setup, WorkloadInfo};
+use crate::plan::Plan;
+use crate::workload::{Behaviour, Setup};
 use description::PlanDescription;
 
-/// The name of the workload.
+/// The name of the workload. It is in no list, since it has no operations and no checks without its program.
 pub const NAME: &str = "plan";
-
-/// It is in no list of workloads, since it has no operations and no checks without its program.
-pub(crate) const INFO: WorkloadInfo =
-    WorkloadInfo::new(NAME, "the plan of the client program", |setup| Plan::new(Gen::sequence([])).build(setup));
 
 /// The process that has the generators and checks of a plan. An error is a sentence for the program's author.
 pub trait Planner: Send + Sync {

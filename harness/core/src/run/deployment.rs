@@ -98,11 +98,7 @@ impl Deployment {
         kinds: &BTreeSet<FaultKind>,
     ) -> Result<RunningCluster, Failure> {
         match self {
-            Deployment::Namespaces => {
-                let cluster = Cluster::up(spec).await.map_err(anyhow::Error::from)?;
-                cluster.follow_restart_policies().await;
-                Ok(RunningCluster::Local(Arc::new(cluster)))
-            }
+            Deployment::Namespaces => Ok(RunningCluster::Local(Arc::new(super::session::start_cluster(spec).await?))),
 
             #[cfg(not(feature = "hosts"))]
             Deployment::Hosts { .. } => Err(Failure::left_out("SSH", "hosts")),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use grudge_linux::sandbox::Network;
 use grudge_nodes::replica::bugs::Bug;
-use grudge_testbed::cluster::{Cluster, Node};
+use grudge_testbed::cluster::Node;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
@@ -37,9 +37,7 @@ impl ManualCluster<'_> {
         let folder = RunFolder::create(store, &format!("{}-up", system.title()), Timestamp::now())?;
         session::in_sandbox(Network::Own, |mut stop| async move {
             let cluster_spec = session::cluster_spec(system, nodes, bugs, seed, BTreeSet::new(), &folder);
-            let starting = async { Cluster::up(cluster_spec).await.map_err(|error| Failure::Harness(error.into())) };
-            let cluster = session::up(starting, &mut stop).await?;
-            cluster.follow_restart_policies().await;
+            let cluster = session::up(session::start_cluster(cluster_spec), &mut stop).await?;
 
             let leader = cluster.leader().await.map(|leader| leader.name);
             ready(cluster.nodes(), leader.as_deref());

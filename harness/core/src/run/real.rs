@@ -19,7 +19,7 @@ use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::{SecretMask, System};
 use grudge_workloads::check::CheckRecord;
-use grudge_workloads::client::{Peer, Target};
+use grudge_workloads::client::Target;
 use grudge_workloads::registry::Protocol;
 use grudge_workloads::workload::Workload;
 use jiff::Timestamp;
@@ -259,7 +259,7 @@ fn clients(
         asks,
     };
 
-    let pool = ClientPool::new(config, spec.concurrency);
+    let pool = ClientPool::with_planner(config, spec.concurrency, workload.planner.clone());
     Ok(Clients::Processes(pool.with_context(|| format!("cannot write {}: {}", logs.display(), store::ADVICE))?))
 }
 
@@ -275,18 +275,6 @@ fn command(system: &System, folder: &RunFolder) -> Result<Vec<String>, Failure> 
 
 /// Returns one target for each node that serves clients.
 fn targets(spec: &TestSpec, system: &System, nodes: &[Node]) -> Vec<Target> {
-    let nodes = nodes.iter().filter(|node| system.serves_clients(node.id.0));
-    let peer = |node: &Node| Peer { node: node.name.clone(), address: node.client_address };
-    let peers: Arc<[Peer]> = nodes.clone().map(peer).collect();
-
-    let target = |node: &Node| Target {
-        node: node.name.clone(),
-        address: node.client_address,
-        cluster: Arc::clone(&peers),
-        timeout: spec::to_std(spec.timeout),
-        ttl: spec::to_std(spec.ttl),
-        access: system.access(),
-        options: spec.options().clients,
-    };
-    nodes.map(target).collect()
+    let with_options = |target| Target { ttl: spec::to_std(spec.ttl), options: spec.options().clients, ..target };
+    session::targets(system, nodes, spec::to_std(spec.timeout)).into_iter().map(with_options).collect()
 }

@@ -2,19 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use grudge_linux::sandbox::{self, Network};
 use grudge_linux::simulation;
 use grudge_nodes::replica::bugs::Bug;
-use grudge_testbed::cluster::ClusterSpec;
+use grudge_testbed::cluster::{Cluster, ClusterSpec, Node};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::console::stop::{self, Stop};
 use grudge_testbed::fault::Preparation;
 use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
+use grudge_workloads::client::{Peer, Target};
 use tokio::runtime::Builder;
 
 /// Describes a cluster with these optional parts, which keeps its files in a run folder.
@@ -87,6 +89,26 @@ pub(super) fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(
     // Clients that hang in the kernel must not keep the program from ending.
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome
+}
+
+/// Starts a cluster on this machine, and lets its restart policies act.
+pub(super) async fn start_cluster(spec: ClusterSpec) -> Result<Cluster, Failure> {
+    let cluster = Cluster::up(spec).await.map_err(anyhow::Error::from)?;
+    cluster.follow_restart_policies().await;
+    Ok(cluster)
+}
+
+/// Returns one target for each node that serves clients, with the usual options.
+pub(super) fn targets(system: &System, nodes: &[Node], timeout: Duration) -> Vec<Target> {
+    let nodes = nodes.iter().filter(|node| system.serves_clients(node.id.0));
+    let peers: Arc<[Peer]> = nodes.map(|node| Peer { node: node.name.clone(), address: node.client_address }).collect();
+
+    let target = |peer: &Peer| Target {
+        cluster: Arc::clone(&peers),
+        access: system.access(),
+        ..Target::new(&peer.node, peer.address, timeout)
+    };
+    peers.iter().map(target).collect()
 }
 
 /// Waits for a cluster to start, or for an interrupt.

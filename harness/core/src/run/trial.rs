@@ -1,4 +1,4 @@
-//! A trial of a client program: a few operations against one node, without faults.
+//! A trial of a client program: a few operations against one node or one application, without faults.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use grudge_checkers::history::History;
 use grudge_linux::sandbox::Network;
-use grudge_testbed::cluster::Cluster;
 use grudge_testbed::cluster::client::{ClientConfig, ClientPool, Clients};
 use grudge_testbed::cluster::recorder::LiveState;
 use grudge_testbed::console::exit::Failure;
@@ -91,12 +90,13 @@ impl ClientTrial {
                 }
             };
 
-            let cluster_spec = session::cluster_spec(system, 1, &[], self.seed, BTreeSet::new(), &folder);
-            let starting = async { Cluster::up(cluster_spec).await.map_err(|error| Failure::Harness(error.into())) };
-            let cluster = session::up(starting, &mut stop).await?;
+            // The services of an application need each other.
+            let nodes = system.fixed_size().unwrap_or(1);
+            let cluster_spec = session::cluster_spec(system, nodes, &[], self.seed, BTreeSet::new(), &folder);
+            let cluster = session::up(session::start_cluster(cluster_spec), &mut stop).await?;
 
-            let target = only_node(cluster.nodes()[0].client_address);
-            let result = self.perform(workload, Target { access: system.access(), ..target }, folder, stop).await;
+            let target = session::targets(system, cluster.nodes(), TIMEOUT).remove(0);
+            let result = self.perform(workload, target, folder, stop).await;
             cluster.down().await;
             result
         })
@@ -117,8 +117,10 @@ impl ClientTrial {
             versions: self.system().and_then(|system| system.versions),
             ..Options::default()
         };
-        let with_planner = self.system().filter(|_| registry::is_planned(&self.workload)).map(System::asks);
-        let asks = with_planner.unwrap_or_else(|| Arc::new(Asks::default()));
+
+        // Only the system's own program can have a plan.
+        let with_program = self.system().filter(|system| system.has_client_program());
+        let asks = with_program.map_or_else(|| Arc::new(Asks::default()) as _, System::asks);
 
         let binding = ClientBinding::External(vec![self.workload.clone()], asks);
         registry::find(&self.workload, binding, &options).map_err(|error| Failure::BadArguments(error.to_string()))
@@ -137,7 +139,8 @@ impl ClientTrial {
             asks: Arc::clone(&workload.connect),
         };
 
-        let pool = ClientPool::new(config, WORKERS).with_context(|| format!("cannot write {}", logs.display()))?;
+        let pool = ClientPool::with_planner(config, WORKERS, workload.planner.clone())
+            .with_context(|| format!("cannot write {}", logs.display()))?;
         pool.fill(std::slice::from_ref(target)).await.map_err(|error| {
             anyhow!("cannot start the clients: {error}; what they wrote to standard error is in {}", logs.display())
         })?;

@@ -57,6 +57,11 @@ pub enum Mount {
     ReadOnly(PathBuf),
 }
 
+impl Mount {
+    /// The only device that can be mounted. People blank a file of an image with it.
+    pub const NULL_DEVICE: &str = "/dev/null";
+}
+
 impl Image {
     /// Gives the calling process, which has a mount namespace of its own, the files of the image.
     pub(super) fn set_up(&self, machine: &Machine) -> io::Result<()> {
@@ -194,6 +199,9 @@ impl NewRoot {
     fn show_privately(&self, source: &Path, path: &Path, machine: &Machine) -> io::Result<()> {
         if source.is_dir() {
             return overlay_with_changes(source, |store| Layer::of(path, store), &self.point(source, path)?, machine);
+        }
+        if source == Path::new(Mount::NULL_DEVICE) {
+            return self.show(source, path);
         }
         if !source.is_file() {
             return Err(io::Error::other(format!("cannot mount {}: it is no file or folder", source.display())));

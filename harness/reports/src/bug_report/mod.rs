@@ -21,6 +21,7 @@ use std::sync::LazyLock;
 use anyhow::{Context, Result};
 use grudge_checkers::history::{Operation, csv};
 use grudge_checkers::verdict::Witness;
+use grudge_linux::net::MAX_NODES;
 use grudge_testbed::console::names::{counted, listed, shortened};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::store::{RunFolder, lanes};
@@ -231,7 +232,12 @@ impl FailedRun<'_> {
     /// Says how the failure was found.
     fn method(&self, story: &Story) -> String {
         let results = self.results;
+        let is_called = |id: &usize| self.system.as_ref().is_none_or(|system| system.serves_clients(*id as u64));
+        let called: Vec<String> =
+            (1..=results.spec.nodes.min(MAX_NODES)).filter(is_called).map(|id| format!("n{id}")).collect();
+
         let nodes = match results.spec.nodes {
+            count if called.len() < count => format!("{} of {count} nodes ({})", called.len(), called.join(", ")),
             1 => "one node, n1".to_owned(),
             2 => "two nodes, n1 and n2".to_owned(),
             count => format!("{count} nodes, n1 to n{count}"),

@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 use grudge_linux::container::is_crash_signal;
 use nix::sys::signal::Signal;
 
+use super::start::NodeStart;
+use crate::system::RestartPolicy;
+
 /// The time after a fault in which a process may still finish a shutdown that the fault has begun.
 pub const SHUTDOWN_TIME: Duration = Duration::from_secs(5);
 
@@ -153,9 +156,33 @@ impl Excuses {
     }
 }
 
-/// Returns the code with which a program has chosen to exit; none if a signal has ended it.
-pub(super) fn own_exit_code(status: ExitStatus) -> Option<i32> {
-    status.code().filter(|_| deadly_signal(status).is_none())
+/// The exits that the role of a node allows at any time.
+#[derive(Clone, Copy)]
+pub(super) struct ExitRules {
+    restart: RestartPolicy,
+    may_complete: bool,
+}
+
+pub(super) enum AllowedExit {
+    /// The node is to be started again.
+    Restart,
+    /// It has done its work.
+    Completion,
+}
+
+impl ExitRules {
+    pub(super) fn of(start: &NodeStart) -> ExitRules {
+        ExitRules { restart: start.service.restart, may_complete: start.node.listener().is_none() }
+    }
+
+    /// Returns none if that exit needs an excuse, as one by a signal always does.
+    pub(super) fn allowance(self, status: ExitStatus) -> Option<AllowedExit> {
+        match status.code().filter(|_| deadly_signal(status).is_none())? {
+            code if self.restart.covers(code) => Some(AllowedExit::Restart),
+            0 if self.may_complete => Some(AllowedExit::Completion),
+            _ => None,
+        }
+    }
 }
 
 /// Returns the signal that has ended a process, or the server below its start script.

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use crate::system::NO_PORT;
 use grudge_nodes::replica::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -19,9 +20,9 @@ pub struct Node {
 }
 
 impl Node {
-    /// Returns false for a node that nobody calls, such as a worker. It may end when it has done its work.
-    pub(crate) fn has_client_port(&self) -> bool {
-        self.client_address.port() != 0
+    /// Returns its address for clients; none if nobody calls it, as with a worker, which may end when its work is done.
+    pub(crate) fn listener(&self) -> Option<SocketAddr> {
+        Some(self.client_address).filter(|address| address.port() != NO_PORT)
     }
 
     /// Returns its place among the nodes, from 0.

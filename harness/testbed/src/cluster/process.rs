@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use grudge_linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use grudge_linux::disk::Disk;
+use grudge_linux::mutex::lock;
 use grudge_linux::simulation;
 use grudge_linux::tasks;
 use nix::sys::signal::Signal;
@@ -21,13 +22,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::call::Caller;
-use super::exit::{Excuses, ExitCause, Killers, own_exit_code};
+use super::exit::{AllowedExit, Excuses, ExitCause, ExitRules, Killers};
 use super::launch::{DiskContent, Launcher, Streams};
 use super::node::{Crash, Node};
 use super::start::{NodeStart, Program, ReleaseAge};
 use super::tail::{last_lines, last_words};
 use super::{ClusterError, NodeObserver};
-use crate::system::{RestartPolicy, SecretMask};
+use crate::system::SecretMask;
 
 /// The crashes of a cluster, in the order in which they were noticed.
 pub(crate) type Crashes = Arc<Mutex<Vec<Crash>>>;
@@ -62,7 +63,8 @@ struct NextStart {
 pub(crate) struct IncarnationHandle {
     /// The node's name.
     pub node: String,
-    pub client_address: SocketAddr,
+    /// See [`Node::listener`].
+    pub listener: Option<SocketAddr>,
     pub began: Instant,
     container: Container,
     /// Set before the harness kills it; an exit without it is a crash.
@@ -325,10 +327,7 @@ impl NodeProcess {
 
     /// Returns true if the present incarnation has ended in a way that its role allows at any time.
     pub(crate) fn has_exited_by_design(&self) -> bool {
-        let code = self.ended().and_then(own_exit_code);
-        code.is_some_and(|code| {
-            self.launcher.start.service.restart.covers(code) || (code == 0 && !self.node.has_client_port())
-        })
+        self.ended().and_then(|status| ExitRules::of(&self.launcher.start).allowance(status)).is_some()
     }
 
     /// Sets the additional arguments of the next incarnations.
@@ -401,15 +400,14 @@ impl Incarnation {
             exit_tolerated: Arc::clone(&exit_tolerated),
             excuses: Arc::clone(excuses),
             own_kills: launcher.own_kills.clone(),
-            restart: launcher.start.service.restart,
-            may_complete: !node.has_client_port(),
+            rules: ExitRules::of(&launcher.start),
             exit_sender,
         };
         tasks::spawn(supervisor.watch(started));
 
         Ok(Incarnation(IncarnationHandle {
             node: node.name.clone(),
-            client_address: node.client_address,
+            listener: node.listener(),
             began: Instant::now(),
             container,
             killed,
@@ -431,8 +429,7 @@ struct Supervisor {
     exit_tolerated: Arc<AtomicBool>,
     excuses: Arc<Mutex<Excuses>>,
     own_kills: OwnKills,
-    restart: RestartPolicy,
-    may_complete: bool,
+    rules: ExitRules,
     exit_sender: watch::Sender<Option<ExitStatus>>,
 }
 
@@ -450,15 +447,16 @@ impl Supervisor {
         let by_node = simulation::is_inside() || self.own_kills.explains(status);
         let killers = Killers { harness: self.killed.load(Ordering::SeqCst), node: by_node };
         let cause = lock(&self.excuses).cause(status, killers, Instant::now().into_std());
-        let is_restarted = own_exit_code(status).is_some_and(|code| self.restart.covers(code));
         match cause {
             ExitCause::Harness => {}
-            ExitCause::Crash if is_restarted => self.exit_tolerated.store(true, Ordering::SeqCst),
-            ExitCause::Crash if self.may_complete && status.success() => tracing::warn!("{} has completed", self.node),
             ExitCause::Fault => self.exit_tolerated.store(true, Ordering::SeqCst),
             ExitCause::Outsider => self.record(Crash { killed: true, ..self.crash(status, first) }),
             ExitCause::Damage(damage) => self.record(Crash { after: Some(damage), ..self.crash(status, first) }),
-            ExitCause::Crash => self.record(self.crash(status, first)),
+            ExitCause::Crash => match self.rules.allowance(status) {
+                Some(AllowedExit::Restart) => self.exit_tolerated.store(true, Ordering::SeqCst),
+                Some(AllowedExit::Completion) => tracing::warn!("{} has completed", self.node),
+                None => self.record(self.crash(status, first)),
+            },
         }
 
         // The exit is published last, so that whoever waits for it also finds the crash.
@@ -491,8 +489,4 @@ fn describe_crash(status: ExitStatus, first: Option<Ended>) -> String {
         Some(Ended { left: 1.., .. }) => format!("{status}, leaving other processes in the background"),
         _ => status,
     }
-}
-
-fn lock(excuses: &Mutex<Excuses>) -> MutexGuard<'_, Excuses> {
-    excuses.lock().expect("the mutex is not poisoned")
 }

@@ -157,14 +157,14 @@ async fn probe(process: &NodeProcess, limit: Duration) -> Result<(), String> {
     let is_open = connections.into_iter().any(|connection| matches!(connection, Ok(Ok(_))));
 
     if let Some(status) = process.ended() {
-        let has_completed = status.success() && !process.node.has_client_port() && ready.is_empty();
+        let has_completed = status.success() && process.node.listener().is_none() && ready.is_empty();
         return if has_completed { Ok(()) } else { Err(format!("it has ended with {}", describe_exit(status))) };
     }
     if !is_open && !ports.is_empty() {
         let advice = "; if none has to be, give its role or its `x-grudge` an empty list of `ports`";
         return Err(format!(
             "none of the ports {ports:?} is open{}",
-            if process.node.has_client_port() { "" } else { advice }
+            if process.node.listener().is_some() { "" } else { advice }
         ));
     }
     if ready.is_empty() {

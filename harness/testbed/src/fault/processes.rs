@@ -257,7 +257,7 @@ pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Resul
     let name = &process.node;
     tokio::select! {
         // A node without a port may have done its work already.
-        status = process.reaped(), if process.client_address.port() != 0 => {
+        status = process.reaped(), if process.listener.is_some() => {
             Err(FaultError::no_receipt(fault, format!("{name} exited during its restart: {}", describe_exit(status))))
         }
         () = connectable(process) => Ok(ProcessState { node: name.clone(), pid: process.pid().as_raw(), threads: 1 }),
@@ -267,10 +267,7 @@ pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Resul
 /// Connects from inside the node's own network namespace: a partition may cut it off from the harness.
 async fn connectable(process: &IncarnationHandle) {
     let pid = process.pid();
-    let address = process.client_address;
-    if address.port() == 0 {
-        return;
-    }
+    let Some(address) = process.listener else { return };
 
     if simulation::is_inside() {
         while !matches!(simulation::ask(&Request::Listens(address)), Ok(true)) {

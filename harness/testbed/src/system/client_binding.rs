@@ -13,7 +13,7 @@ use grudge_workloads::planned::{self, Planner};
 use grudge_workloads::registry;
 
 use super::planner::PlannerProcess;
-use super::{Mistake, System};
+use super::{Mistake, NO_PORT, System};
 use crate::console::exit::Failure;
 
 /// The ability of a system to name its leader.
@@ -192,7 +192,7 @@ impl Connect for RoleQuery {
 
     async fn role(&self, target: &Target) -> Result<Role, String> {
         if self.without_clients.contains(&target.node) {
-            return if target.address.port() == 0 { Ok(Role::Equal) } else { Asks::default().role(target).await };
+            return if target.address.port() == NO_PORT { Ok(Role::Equal) } else { Asks::default().role(target).await };
         }
         self.inner.role(&Target { access: Arc::clone(&self.access), ..target.clone() }).await
     }

@@ -111,6 +111,7 @@ pub(crate) use role::NamedRole;
 pub use role::{NodeRange, NodeRole};
 pub use secret_mask::SecretMask;
 use secrets::Secrets;
+pub(crate) use service::NO_PORT;
 pub use service::{RestartPolicy, Service};
 pub use source::SourceFile;
 pub use source::replace_folder;

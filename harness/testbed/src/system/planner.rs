@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use grudge_linux::mutex::lock;
 use grudge_linux::simulation;
 use grudge_workloads::planned::Planner;
 use serde::Deserialize;
@@ -100,8 +101,4 @@ fn exchange(process: &mut LineProgram, request: &Value) -> Result<String, String
 
 fn accepted(answer: String) -> Result<String, String> {
     serde_json::from_slice(answer.as_bytes()).map_or(Ok(answer), |Refusal { error }| Err(error))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,9 +5,11 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use anyhow::{Context, Result};
 use grudge_nodes::systems::{self, Program};
+use sha2::{Digest, Sha256};
 
 use crate::packages::cache;
 
@@ -47,8 +49,11 @@ pub(super) fn python_client(file: &str) -> Vec<String> {
 
 /// Returns the folder that stands for `nodes/systems`. Each version of the programs has its own.
 pub(super) fn folder() -> PathBuf {
-    let texts: Vec<&str> = all().flat_map(|program| [program.path, program.text]).collect();
-    cache::folder("systems", env!("CARGO_PKG_VERSION"), texts.join("\0").as_bytes())
+    static DIGEST: LazyLock<Vec<u8>> = LazyLock::new(|| {
+        let texts: Vec<&str> = all().flat_map(|program| [program.path, program.text]).collect();
+        Sha256::digest(texts.join("\0")).to_vec()
+    });
+    cache::folder("systems", env!("CARGO_PKG_VERSION"), &DIGEST)
 }
 
 /// Writes those programs that are not there.

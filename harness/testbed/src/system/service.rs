@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::{Mistake, NodeContext, NodeRole, System, SystemError};
 use crate::packages::HealthCheck;
 
+/// The `client-port` of a node that nobody calls.
+pub(crate) const NO_PORT: u16 = 0;
+
 /// The exits after which a node is started again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -71,8 +74,8 @@ impl System {
 
         // A worker often has the image of a web server, but another command and no port.
         let usual_ports = match self.client_port {
-            0 if self.command.is_empty() && self.args.is_none() => config.ports(),
-            0 => Vec::new(),
+            NO_PORT if self.command.is_empty() && self.args.is_none() => config.ports(),
+            NO_PORT => Vec::new(),
             port => vec![port],
         };
 

@@ -77,6 +77,13 @@ fn a_mounted_path_of_the_machine_is_never_changed() {
 }
 
 #[test]
+fn the_null_device_blanks_a_file() {
+    let script = "echo lost >/etc/motd; test -z $(cat /etc/motd)";
+    let Some(project) = beside_redis(&checking(script, "volumes: [/dev/null:/etc/motd]")) else { return };
+    project.expect(SHORT, 0, &[]);
+}
+
+#[test]
 #[cfg(target_arch = "x86_64")]
 fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
     let fails_once = "test -e /tmp/failed && exec sleep 1000; : >/tmp/failed; sleep 1; exit 1";
@@ -155,6 +162,12 @@ fn the_shop_loses_a_message_unless_it_has_an_outbox() {
 
     project.write(".env", "MISTAKES=");
     project.expect(line, 0, &["orders reach the warehouse: valid"]);
+}
+
+#[test]
+fn a_trial_of_the_client_starts_all_services() {
+    let Some(project) = shop("") else { return };
+    project.expect("try compose.yaml", 0, &["cards are charged once: valid"]);
 }
 
 #[test]

@@ -187,7 +187,9 @@ impl SearchSpace {
 
     fn choose_workloads(&mut self) -> Result<(), Failure> {
         let base = &self.request.base;
-        let has_only_one = self.system.is_maelstrom() || registry::is_planned(&base.workload);
+
+        // The plan of a client program is in no list, and that program knows no other operations.
+        let has_only_one = self.system.is_maelstrom() || base.workload_info().is_none();
         if self.request.is_fixed || self.request.workload.is_some() || has_only_one {
             self.workloads = vec![base.workload.clone()];
             return Ok(());
@@ -540,7 +542,7 @@ impl SearchSpace {
         }
 
         let value_size = Some(draw(LARGE_VALUE_BYTES, 1, rng) as usize);
-        if LARGE_VALUES.draw(rng) && !registry::is_planned(&spec.workload) {
+        if LARGE_VALUES.draw(rng) && spec.workload_info().is_some() {
             spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
         }
         if RESUMING_CLIENTS.draw(rng) && !self.system.has_client_program() {

@@ -60,8 +60,8 @@ pub(super) struct Policy {
 /// What is done with the smallest candidate, which may have failed by luck.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirmation {
-    /// It is run with so many seeds by which it was not chosen. Unless they may overrun the time limit, that ends them.
-    OtherSeeds { count: u32, may_overrun: bool },
+    /// It is run with so many seeds by which it was not chosen. Unless runs are cheap, the time limit ends them.
+    OtherSeeds { count: u32 },
     /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
     FurtherRuns,
     /// Unless it has failed in every try, its steps are repeated more often.
@@ -100,7 +100,7 @@ impl Policy {
             always_runs_once: false,
             thins_out: false,
             pruning: &[],
-            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: true },
+            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS },
         }
     }
 
@@ -114,7 +114,7 @@ impl Policy {
             passes: &passes::COARSE,
             drops_missed_steps: true,
             enough: Some(2),
-            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1, may_overrun: false },
+            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
             ..Policy::by_seeds(FEW_SEEDS)
         }
     }

@@ -154,8 +154,8 @@ impl Shrinker {
         let Some(smallest) = self.accepted.pop() else { return Ok(None) };
 
         let small = match self.policy.confirmation {
-            Confirmation::OtherSeeds { count, may_overrun } => {
-                let budget = if may_overrun { Budget::UNLIMITED } else { self.time.budget };
+            Confirmation::OtherSeeds { count } => {
+                let budget = if self.lab.abilities().is_cheap { Budget::UNLIMITED } else { self.time.budget };
                 self.with_other_seeds(smallest, count, budget, on_measuring)?
             }
             Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),

@@ -86,6 +86,7 @@ impl FakeRegister {
         Workload {
             program: grudge_workloads::client::Program::PerProtocol,
             name: "memory",
+            planner: None,
             connect: Arc::new(self.clone()),
             main: WriteAndRead { next: 0 }.time_limit(time).boxed(),
             overtime: Overtime::default(),

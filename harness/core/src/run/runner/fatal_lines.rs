@@ -1,9 +1,10 @@
 //! Lines in the nodes' logs that show a defect, such as a panic of one thread.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use grudge_linux::mutex::lock;
 use grudge_testbed::cluster::exit::SHUTDOWN_TIME;
 use grudge_testbed::cluster::file_writes::FileWrites;
 use grudge_testbed::cluster::tail::Tail;
@@ -102,10 +103,6 @@ impl LogWatch {
     pub(super) fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
         self.lock().judge(outcome)
     }
-}
-
-fn lock(search: &Mutex<LogSearch>) -> MutexGuard<'_, LogSearch> {
-    search.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl LogSearch {

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use grudge_linux::mutex::lock;
 use grudge_linux::tasks::try_join_all;
 use grudge_workloads::client::{Connect, Target};
-use grudge_workloads::registry;
+use grudge_workloads::planned::Planner;
 use tokio::sync::watch;
 
-use super::slot::{ClientConfig, ClientSlot, ClientState, Shared, lock};
+use super::slot::{ClientConfig, ClientSlot, ClientState, Shared};
 
 /// The client processes of a run. Clones share them.
 #[derive(Clone)]
@@ -25,9 +26,18 @@ impl ClientPool {
     /// # Errors
     /// The folder for their logs cannot be created.
     pub fn new(config: ClientConfig, workers: usize) -> io::Result<ClientPool> {
+        ClientPool::with_planner(config, workers, None)
+    }
+
+    /// Does the same for a workload that may have a planner, which is started with the clients.
+    pub fn with_planner(
+        config: ClientConfig,
+        workers: usize,
+        planner: Option<Arc<dyn Planner>>,
+    ) -> io::Result<ClientPool> {
         std::fs::create_dir_all(&config.logs)?;
 
-        let shared = Arc::new(Shared { config, holders: Mutex::default(), failures: AtomicUsize::new(0) });
+        let shared = Arc::new(Shared { config, planner, holders: Mutex::default(), failures: AtomicUsize::new(0) });
         let slot = |worker| ClientSlot::new(worker, Arc::clone(&shared));
         Ok(ClientPool { slots: (0..workers).map(slot).collect(), shared })
     }
@@ -43,9 +53,7 @@ impl ClientPool {
             filled.map_err(|token| format!("client {worker}: {token}"))
         });
         try_join_all(filled).await?;
-
-        let ClientConfig { asks, workload, .. } = &self.shared.config;
-        asks.planner().filter(|_| registry::is_planned(workload)).map_or(Ok(()), |planner| planner.start())
+        self.shared.planner.iter().try_for_each(|planner| planner.start())
     }
 
     /// Returns the connector of a worker.

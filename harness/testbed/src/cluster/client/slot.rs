@@ -6,15 +6,16 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_linux::mutex::lock;
 use grudge_workloads::client::{Client, Connect, Role, Target, transcript};
 use grudge_workloads::generator::Worker;
 use grudge_workloads::holders::Holders;
 use grudge_workloads::operation::{Invocation, Outcome};
-use grudge_workloads::registry;
+use grudge_workloads::planned::Planner;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -51,6 +52,7 @@ impl ClientConfig {
 /// What the slots of a run share.
 pub(super) struct Shared {
     pub(super) config: ClientConfig,
+    pub(super) planner: Option<Arc<dyn Planner>>,
     pub(super) holders: Mutex<Holders>,
     /// The number of times that a program has failed by itself.
     pub(super) failures: AtomicUsize,
@@ -305,7 +307,7 @@ impl Client for SlotSession {
                 self.answered_by = answer.node.map(|node| self.name_of(node));
 
                 // In the operations of a plan, null is a result like any other.
-                match registry::is_planned(&self.slot.0.shared.config.workload) {
+                match self.slot.0.shared.planner.is_some() {
                     true => answer.response.into_outcome(&Invocation::new(f)),
                     false => answer.response.into_outcome(invocation),
                 }
@@ -347,8 +349,4 @@ impl Drop for SlotSession {
     fn drop(&mut self) {
         self.update_holders(Holders::gone);
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

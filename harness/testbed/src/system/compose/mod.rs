@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use super::{NodeRole, System};
+use super::{NO_PORT, NodeRole, System};
 use crate::store::json;
 use project::Project;
 use service::ComposeService;
@@ -115,7 +115,7 @@ fn choose_clients(settings: &mut Node, services: &mut [ComposeService]) -> Resul
         let role = &mut service.ok_or_else(|| client.error(format!("`{name}` is no running service: {known}")))?.role;
 
         let listed = role.ports.take().and_then(|ports| ports.first().copied());
-        let port = role.client_port.filter(|own| *own != 0).or(port).or(listed);
+        let port = role.client_port.filter(|own| *own != NO_PORT).or(port).or(listed);
         let port = port.ok_or_else(|| client.error(format!("`{name}` lists no port: add `client-port`")))?;
 
         role.clients = Some(true);

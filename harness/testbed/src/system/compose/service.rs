@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::project::Project;
 use super::storage::Store;
 use super::tree::Node;
-use super::variables::Variables;
+use super::variables::{Variables, is_abbreviated_password};
 use super::{EXTENSION, env_file, words};
 use crate::packages::{HealthCheck, ImageName};
 use crate::system::placeholder::literal;
-use crate::system::{NodeRole, RestartPolicy};
+use crate::system::{NO_PORT, NodeRole, RestartPolicy};
 
 /// A service as a role, and what it says about other services.
 #[derive(Default)]
@@ -36,7 +36,7 @@ impl ComposeService {
         let role = NodeRole {
             name: Some(role_name(&name)),
             clients: Some(false),
-            client_port: Some(0),
+            client_port: Some(NO_PORT),
             user: keys.take_text("user")?.filter(|user| !user.is_empty()),
             working_folder: keys.take_text("working_dir")?.as_deref().map(literal),
             host_name: keys.take_text("hostname")?.filter(|name| !name.is_empty()),
@@ -195,7 +195,14 @@ fn environment(keys: &mut Node, project: &mut Project) -> Result<Variables, Stri
 
     variables.retain(|name, _| !unset.contains(name));
     variables.extend(own);
-    Ok(variables.into_iter().map(|(name, value)| (name, literal(&value))).collect())
+
+    for (name, value) in &mut variables {
+        *value = literal(value);
+        if is_abbreviated_password(name, value) {
+            project.notes.secrets.take(name, value);
+        }
+    }
+    Ok(variables)
 }
 
 fn networks(keys: &mut Node, project: &mut Project) -> Result<BTreeMap<String, Vec<String>>, String> {

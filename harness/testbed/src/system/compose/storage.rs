@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use grudge_linux::container::Mount;
+
 use super::keys::{Notes, advice};
 use super::project::Project;
 use super::service::ComposeService;
@@ -71,6 +73,10 @@ impl ComposeService {
 
                 self.stores.push(store(name.text()?, true));
                 self.role.volumes.push(to);
+            }
+
+            ("bind", Some(source)) if source.text()? == Mount::NULL_DEVICE => {
+                self.role.mounts.push(MountedPath { from: Some(Mount::NULL_DEVICE.to_owned()), to, read_only: false });
             }
 
             ("bind", Some(source)) => {

@@ -141,3 +141,10 @@ fn layout_numbers_and_quotes_are_read_as_by_compose() -> Result<(), String> {
     assert_eq!(web.args.unwrap_or_default(), ["x#y", "ad", r"\d", ""]);
     Ok(())
 }
+
+#[test]
+fn an_abbreviated_password_is_hidden() -> Result<(), String> {
+    let system = read("web: { image: a, environment: [DB_PASS=sesame, PROXY_PASS=backend] }", &[])?;
+    assert_eq!(variables_of(&system.roles[0]), ["DB_PASS={env:DB_PASS}", "PROXY_PASS=backend"]);
+    Ok(())
+}

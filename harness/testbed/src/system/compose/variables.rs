@@ -56,6 +56,13 @@ pub(super) fn interpolate(mut rest: &str, variables: &Variables, notes: &mut Not
     Ok(filled + rest)
 }
 
+/// Returns true for a variable such as `DB_PASS`. Its author cannot mark it with `{env:…}`, as that of a system's file can.
+pub(super) fn is_abbreviated_password(name: &str, value: &str) -> bool {
+    // nginx's `proxy_pass` and its relatives have addresses.
+    let is_of_nginx = |subject: &str| ["PROXY", "CGI", "WSGI", "GRPC"].iter().any(|word| subject.ends_with(word));
+    !value.is_empty() && name.to_ascii_uppercase().strip_suffix("_PASS").is_some_and(|subject| !is_of_nginx(subject))
+}
+
 /// Returns the length of the name with which a text begins.
 fn name_length(text: &str) -> usize {
     match text.starts_with(|c: char| c.is_ascii_digit()) {
@@ -88,7 +95,7 @@ fn expand(expression: &str, variables: &Variables, notes: &mut Notes) -> Result<
     }
 
     let value = variables.get(name);
-    if let Some(secret) = value.filter(|value| is_secret(name, value)) {
+    if let Some(secret) = value.filter(|value| is_secret(name, value) || is_abbreviated_password(name, value)) {
         notes.secrets.take(name, &mut literal(secret));
     }
 

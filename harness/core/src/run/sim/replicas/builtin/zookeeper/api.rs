@@ -5,9 +5,10 @@
 //! that is kept outlives its connection.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use grudge_linux::mutex::lock;
 use grudge_nodes::replica::Time;
 use grudge_nodes::stores::znode::{
     self, Acl, Authentication, ChildrenAnswer, ClientOp, Connect, Create, CreateAnswer, LocalOp, MemberChange, NodeOp,
@@ -61,10 +62,6 @@ pub(super) struct ZooKeeperSession {
     limits: TimeLimits,
     deadline: Time,
     xid: i32,
-}
-
-fn lock(inbox: &Mutex<Inbox>) -> MutexGuard<'_, Inbox> {
-    inbox.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ClientSession for ZooKeeperSession {
