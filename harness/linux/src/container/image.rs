@@ -6,15 +6,16 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::sys::stat::{Mode, umask};
 use serde::{Deserialize, Serialize};
 
-use super::Machine;
+use super::copy::{copy_entries, copy_file};
 use super::files::{self, HOSTS, OF_KERNEL};
+use super::{Machine, SharedMount};
 use crate::disk::{DATA, Layer, MACHINE_FOLDER};
 use crate::rooted;
 
@@ -55,14 +56,30 @@ pub enum Mount {
     Private(PathBuf),
     /// The same, but the node cannot change it.
     ReadOnly(PathBuf),
+    /// A file or folder that other nodes have, too.
+    Shared(SharedMount),
 }
 
 impl Mount {
     /// The only device that can be mounted. People blank a file of an image with it.
     pub const NULL_DEVICE: &str = "/dev/null";
+
+    fn is_read_only(&self) -> bool {
+        matches!(self, Mount::ReadOnly(_) | Mount::Shared(SharedMount { is_read_only: true, .. }))
+    }
 }
 
 impl Image {
+    /// Creates what it shares with other nodes. The harness does so before the node's first start.
+    pub fn create_shared_mounts(&self, machine: &Machine) -> io::Result<()> {
+        for (path, mount) in &self.mounts {
+            let Mount::Shared(shared) = mount else { continue };
+            let created = shared.create(&rooted::resolve(&self.root, path)?, machine);
+            created.map_err(|error| io::Error::other(format!("cannot share {}: {error}", path.display())))?;
+        }
+        Ok(())
+    }
+
     /// Gives the calling process, which has a mount namespace of its own, the files of the image.
     pub(super) fn set_up(&self, machine: &Machine) -> io::Result<()> {
         // Engines set this mask, and images rely on it.
@@ -92,6 +109,7 @@ impl Image {
         for (path, mount) in volumes.chain(&self.mounts).collect::<BTreeMap<_, _>>() {
             match mount {
                 Mount::Volume => root.show(&self.volume(path, machine)?, path)?,
+                Mount::Shared(shared) => root.show(&shared.place(machine)?, path)?,
                 Mount::Memory => files::mount_memory(&root.point(&machine.scratch, path)?)?,
                 Mount::Private(source) | Mount::ReadOnly(source) => root.show_privately(source, path, machine)?,
             }
@@ -120,7 +138,7 @@ impl Image {
         }
 
         // This comes last, since other mounts may have needed a place below.
-        for (path, _) in self.mounts.iter().filter(|(_, mount)| matches!(mount, Mount::ReadOnly(_))) {
+        for (path, _) in self.mounts.iter().filter(|(_, mount)| mount.is_read_only()) {
             files::make_read_only(&rooted::resolve(&root.0, path)?)?;
         }
 
@@ -203,17 +221,12 @@ impl NewRoot {
         if source == Path::new(Mount::NULL_DEVICE) {
             return self.show(source, path);
         }
-        if !source.is_file() {
-            return Err(io::Error::other(format!("cannot mount {}: it is no file or folder", source.display())));
-        }
 
         // A single file can have no overlay. Its copy lies where no loss of power takes it, and outside the run's
         // folder, since it may be a secret.
         let copy = rooted::resolve(&machine.scratch.join("mounted"), path)?;
         if !copy.exists() {
-            fs::create_dir_all(copy.parent().expect("it lies in the scratch folder"))?;
-            fs::copy(source, &copy)?;
-            finish_copy(source, &copy)?;
+            copy_file(source, &copy)?;
         }
         self.show(&copy, path)
     }
@@ -222,36 +235,4 @@ impl NewRoot {
         let shown = self.point(source, path).and_then(|place| files::show(source, &place));
         shown.map_err(|error| io::Error::other(format!("cannot mount {} in the image: {error}", path.display())))
     }
-}
-
-/// Copies the entries of a folder durably into an empty one, and gives each its owner and permissions.
-fn copy_entries(from: &Path, to: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(from)? {
-        let original = entry?.path();
-        let copy = to.join(original.file_name().expect("an entry has a name"));
-
-        if original.is_symlink() {
-            symlink(fs::read_link(&original)?, copy)?;
-        } else if original.is_dir() {
-            fs::create_dir(&copy)?;
-            copy_entries(&original, &copy)?;
-        } else {
-            fs::copy(&original, &copy)?;
-            finish_copy(&original, &copy)?;
-        }
-    }
-    finish_copy(from, to)
-}
-
-fn finish_copy(original: &Path, copy: &Path) -> io::Result<()> {
-    let original = fs::metadata(original)?;
-    let kept_bits = if original.is_dir() { 0o3777 } else { 0o777 };
-
-    // An ordinary user cannot change owners. The run's folder must get no setuid programs.
-    drop(lchown(copy, Some(original.uid()), Some(original.gid())));
-    fs::set_permissions(copy, fs::Permissions::from_mode(original.mode() & kept_bits))?;
-
-    let copy = File::open(copy)?;
-    drop(copy.set_modified(original.modified()?));
-    copy.sync_all()
 }

@@ -14,6 +14,7 @@
 //! The containers of a [bare](sandbox::is_bare) harness have no namespaces. Their init adopts all orphans, so that it
 //! stays the ancestor of all processes of its node, which are killed one by one.
 
+mod copy;
 mod files;
 mod given_files;
 mod image;
@@ -23,6 +24,7 @@ mod logs;
 mod output;
 mod own_kills;
 mod scratch;
+mod shared;
 mod status;
 pub mod user;
 
@@ -54,6 +56,7 @@ pub use init::run;
 pub use output::OutputCopy;
 pub use own_kills::OwnKills;
 pub use scratch::Scratch;
+pub use shared::SharedMount;
 pub use status::{describe_exit, is_crash_signal};
 
 /// Interval between two looks at processes that shut down.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use grudge_linux::container::{Image, Mount};
+use grudge_linux::container::{Image, Mount, SharedMount};
 use serde::{Deserialize, Serialize};
 
 use super::{Mistake, NodeContext, Release, System, SystemError, Version, programs};
@@ -13,7 +13,7 @@ use crate::packages::{ImageName, UnpackedImage};
 const SHORT_ID_DIGITS: usize = 12;
 
 /// A file or folder of an image that is replaced.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct MountedPath {
@@ -25,10 +25,18 @@ pub struct MountedPath {
     /// Set if the node cannot change its own view of it either.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
+    /// A name under which nodes see each other's changes to it. It then outlasts their restarts, and has no faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<String>,
 }
 
 impl MountedPath {
     fn mount(&self) -> Mount {
+        if let Some(name) = &self.shared {
+            let origin = self.from.as_ref().map(PathBuf::from);
+            return Mount::Shared(SharedMount { name: name.into(), origin, is_read_only: self.read_only });
+        }
+
         match &self.from {
             Some(source) if self.read_only => Mount::ReadOnly(source.into()),
             Some(source) => Mount::Private(source.into()),

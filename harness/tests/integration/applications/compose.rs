@@ -77,6 +77,27 @@ fn a_mounted_path_of_the_machine_is_never_changed() {
 }
 
 #[test]
+fn services_see_each_others_changes_in_a_volume_or_path_that_they_share() {
+    let volumes = "./src:/folder, ./one:/file, 'data:/shared";
+    let script = "echo a >>/folder/file; echo b >>/file; echo c >/shared/file";
+    let job = format!("\n  job: {{ image: ./redis, command: [sh, -ec, {script:?}], volumes: [{volumes}'] }}");
+
+    let script = "test $(cat /folder/file)$(cat /file)$(cat /shared/file) = 1a2bc; test ! -w /shared";
+    let keys =
+        format!("volumes: [{volumes}:ro'], depends_on: {{ job: {{ condition: service_completed_successfully }} }}");
+    let services = format!("{job}{}\nvolumes: {{ data: null }}", checking(script, &keys));
+    let Some(project) = beside_redis(&services) else { return };
+
+    project.write("src/file", "1");
+    project.write("one", "2");
+    project.expect(SHORT, 0, &["these volumes are shared"]);
+    if cfg!(target_arch = "x86_64") {
+        project.expect(&SHORT.replace("test", "sim"), 0, &[]);
+    }
+    assert_eq!([project.read("src/file"), project.read("one")], ["1", "2"]);
+}
+
+#[test]
 fn the_null_device_blanks_a_file() {
     let script = "echo lost >/etc/motd; test -z $(cat /etc/motd)";
     let Some(project) = beside_redis(&checking(script, "volumes: [/dev/null:/etc/motd]")) else { return };

@@ -27,7 +27,8 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("healthcheck", "interval retries start_interval start_period timeout"),
     ("networks", "attachable driver driver_opts enable_ipv4 enable_ipv6 external gw_priority interface_name internal"),
     ("networks", "ipam labels mac_address name priority"),
-    ("volumes", "bind consistency driver driver_opts external labels name tmpfs volume"),
+    ("volumes", "bind consistency driver driver_opts external labels name tmpfs"),
+    ("volume", "labels nocopy"),
     ("configs", "gid labels mode name uid"),
     ("secrets", "gid labels mode name uid"),
 ];
@@ -35,7 +36,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
 /// The keys that cannot be honoured, with the reason.
 const REFUSED: &[(&str, &str)] = &[
     ("network_mode ipc pid uts", "each node has namespaces of its own, so that faults can separate it from the others"),
-    ("volumes_from", "each node has a disk of its own"),
+    ("volumes_from", "only volumes with a name can be shared"),
     ("ipv4_address ipv6_address link_local_ips", "Grudge chooses the addresses; use the names of services"),
     ("devices gpus", "nodes get no devices of their own"),
     ("post_start pre_start pre_stop", "Grudge runs no hooks; put the command into a service that others wait for"),

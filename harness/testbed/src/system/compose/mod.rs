@@ -2,8 +2,8 @@
 //!
 //! A file is parsed (`yaml.rs`), gets its variables (`variables.rs`, `env_file.rs`), and is merged with those that it
 //! includes or extends and with Grudge's file beside it (`project.rs`, `merge.rs`). The translation (`service.rs`,
-//! `storage.rs`) removes each key that it honours, and what is left is named or refused (`keys.rs`). So a key cannot be
-//! ignored by being forgotten.
+//! `storage.rs`, `sharing.rs`) removes each key that it honours, and what is left is named or refused (`keys.rs`). So a
+//! key cannot be ignored by being forgotten.
 //!
 //! [Compose file]: https://github.com/compose-spec/compose-spec
 
@@ -12,6 +12,7 @@ mod keys;
 mod merge;
 mod project;
 mod service;
+mod sharing;
 mod storage;
 mod template;
 #[cfg(test)]
@@ -99,7 +100,7 @@ fn translate(project: &mut Project) -> Result<Vec<ComposeService>, String> {
         role.count = role.count.filter(|_| !role.once);
     }
 
-    storage::check_sharing(&services, &mut project.notes)?;
+    sharing::place_stores(&mut services, &mut project.notes);
     Ok(services)
 }
 

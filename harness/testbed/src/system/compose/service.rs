@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::project::Project;
-use super::storage::Store;
+use super::sharing::Store;
 use super::tree::Node;
 use super::variables::{Variables, is_abbreviated_password};
 use super::{EXTENSION, env_file, words};

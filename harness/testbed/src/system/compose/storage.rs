@@ -1,25 +1,17 @@
 //! The volumes, mounts, configs and secrets of a service.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use grudge_linux::container::Mount;
 
-use super::keys::{Notes, advice};
+use super::keys::advice;
 use super::project::Project;
 use super::service::ComposeService;
+use super::sharing::{Source, Store};
 use super::tree::{Content, Node};
 use crate::system::MountedPath;
 use crate::system::placeholder::literal;
-
-/// A volume or a path of the machine, which other services may mount, too.
-pub(super) struct Store {
-    name: String,
-    /// Set if it begins empty, so that services can mount it together only in order to exchange files.
-    is_volume: bool,
-    is_read_only: bool,
-    place: Node,
-}
 
 impl ComposeService {
     pub(super) fn read_storage(&mut self, keys: &mut Node, project: &mut Project) -> Result<(), String> {
@@ -36,7 +28,7 @@ impl ComposeService {
         for entry in keys.take_texts("tmpfs")? {
             let target = entry.split(':').next().unwrap_or_default().to_owned();
             project.notes.without_effect.extend(entry.contains(':').then(|| "the options of tmpfs".to_owned()));
-            self.role.mounts.push(MountedPath { from: None, to: target, read_only: false });
+            self.role.mounts.push(MountedPath { to: target, ..MountedPath::default() });
         }
 
         for (kind, folder) in [("configs", "/"), ("secrets", "/run/secrets")] {
@@ -45,7 +37,9 @@ impl ComposeService {
             }
         }
 
-        if self.role.image.is_none() && !(self.role.volumes.is_empty() && self.role.mounts.is_empty()) {
+        if self.role.image.is_none()
+            && !(self.stores.is_empty() && self.role.volumes.is_empty() && self.role.mounts.is_empty())
+        {
             return Err(keys.error(format!(
                 "`{}` has no image in which to mount anything. {}",
                 self.name,
@@ -59,24 +53,25 @@ impl ComposeService {
         let kind = entry.require("type")?.text()?;
         let source = entry.take("source")?;
         let read_only = entry.take_flag("read_only")? == Some(true);
+
+        let mut options = entry.take("volume")?.unwrap_or_else(|| entry.with_scalar(()));
+        let subpath = options.take_text("subpath")?;
+        project.notes.finish("volume", &options)?;
         project.notes.finish("volumes", &entry)?;
 
-        let store = |name, is_volume| Store { name, is_volume, is_read_only: read_only, place: entry.clone() };
+        let mount = MountedPath { to, read_only, ..MountedPath::default() };
         match (kind.as_str(), source) {
-            ("tmpfs", _) => self.role.mounts.push(MountedPath { from: None, to, read_only }),
-            ("volume", None) => self.role.volumes.push(to),
+            ("tmpfs", _) => self.role.mounts.push(mount),
+            ("volume", None) => self.role.volumes.push(mount.to),
 
             ("volume", Some(name)) => {
                 let declaration = project.resource("volumes", &name)?;
                 project.notes.finish("volumes", &declaration)?;
-                project.notes.without_effect.extend(read_only.then(|| "volumes.read_only".to_owned()));
-
-                self.stores.push(store(name.text()?, true));
-                self.role.volumes.push(to);
+                self.stores.push(Store { source: Source::Volume(name.text()?), subpath, mount });
             }
 
             ("bind", Some(source)) if source.text()? == Mount::NULL_DEVICE => {
-                self.role.mounts.push(MountedPath { from: Some(Mount::NULL_DEVICE.to_owned()), to, read_only: false });
+                self.role.mounts.push(MountedPath { from: Some(Mount::NULL_DEVICE.to_owned()), ..mount });
             }
 
             ("bind", Some(source)) => {
@@ -92,13 +87,9 @@ impl ComposeService {
                 }
 
                 // An engine would create a folder that is missing.
-                self.stores.push(store(path.display().to_string(), !is_ordinary));
-                match is_ordinary {
-                    true => {
-                        self.role.mounts.push(MountedPath { from: Some(path.display().to_string()), to, read_only })
-                    }
-                    false => self.role.volumes.push(to),
-                }
+                let mount = MountedPath { from: is_ordinary.then(|| path.display().to_string()), ..mount };
+                let source = Source::Path(path.canonicalize().unwrap_or(path));
+                self.stores.push(Store { source, subpath: None, mount });
             }
             _ => return Err(entry.error("expected the `type` volume, tmpfs, or bind with a `source`")),
         }
@@ -118,7 +109,8 @@ impl ComposeService {
         project.notes.finish(kind, &declaration)?;
 
         if let Some(file) = file {
-            self.role.mounts.push(MountedPath { from: Some(file.path()?.display().to_string()), to, read_only: true });
+            let from = Some(file.path()?.display().to_string());
+            self.role.mounts.push(MountedPath { from, to, read_only: true, shared: None });
             return Ok(());
         }
 
@@ -152,38 +144,7 @@ fn long_form(entry: &Node) -> Result<Node, String> {
         ("target", entry.with_scalar(target)),
         ("read_only", entry.with_scalar(has("ro"))),
     ];
-    fields.extend(has("nocopy").then(|| ("volume", entry.clone())));
+    fields.extend(has("nocopy").then(|| ("volume", entry.clone().into_long_form("nocopy"))));
 
     Ok(entry.with(Content::Map(fields.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())))
-}
-
-/// Refuses a volume through which nodes would exchange files. Each has a copy of its own, so a correct application
-/// would seem to lose them. A folder of the machine is only named, since it mostly has the application's code.
-pub(super) fn check_sharing(services: &[ComposeService], notes: &mut Notes) -> Result<(), String> {
-    let mut uses: BTreeMap<&str, Vec<&Store>> = BTreeMap::new();
-    for service in services {
-        for store in &service.stores {
-            let nodes = usize::from(service.role.count.unwrap_or(1));
-            uses.entry(&store.name).or_default().extend(std::iter::repeat_n(store, nodes));
-        }
-    }
-
-    let mut folders = BTreeSet::new();
-    for (name, stores) in uses.into_iter().filter(|(_, stores)| stores.len() > 1) {
-        let Some(written) = stores.iter().find(|store| !store.is_read_only) else { continue };
-        if written.is_volume {
-            let why = "but each mount would get a folder of its own";
-            return Err(written
-                .place
-                .error(format!("`{name}` is mounted several times, {why}. {}", advice("volumes"))));
-        }
-        folders.insert(name);
-    }
-
-    if !folders.is_empty() {
-        notes
-            .sentences
-            .push(format!("nodes do not see each other's changes in {}", Vec::from_iter(folders).join(", ")));
-    }
-    Ok(())
 }

@@ -93,7 +93,6 @@ fn what_cannot_be_honoured_is_refused_with_its_line() {
         ("network_mode: host", "namespaces of its own"),
         ("enviroment: []", "unknown key `enviroment`"),
         ("deploy: { replica: 2 }", "unknown key `replica`"),
-        ("scale: 2, volumes: [data:/data]", "mounted several times"),
         ("volumes: [/run/docker.sock:/s]", "no socket"),
         ("volumes: [other:/data]", "not among the `volumes`"),
         ("user: '${NO_SUCH_USER:?name one}'", "must be set: name one"),

@@ -1,0 +1,59 @@
+//! Folders and files that several nodes mount together. They lie in the cluster's memory, where no fault reaches them.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::copy::{copy_entries, copy_file};
+use super::{Machine, files};
+use crate::disk::Layer;
+use crate::rooted;
+
+/// A mount through which a node sees the changes of all others that have one of the same name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedMount {
+    /// Its name. `a/b` is a folder in `a`.
+    pub name: PathBuf,
+    /// The file or folder of the machine with which it begins, and which is never changed.
+    pub origin: Option<PathBuf>,
+    /// Set if this node cannot change it.
+    pub is_read_only: bool,
+}
+
+impl SharedMount {
+    /// Returns the place at which the harness has it.
+    pub(super) fn place(&self, machine: &Machine) -> io::Result<PathBuf> {
+        rooted::resolve(&machine.scratch.with_file_name("shared"), &self.name)
+    }
+
+    /// Creates it unless another node has. `in_image` is what it will cover in this node.
+    pub(super) fn create(&self, in_image: &Path, machine: &Machine) -> io::Result<()> {
+        let place = self.place(machine)?;
+        match &self.origin {
+            Some(_) if place.exists() => Ok(()),
+            Some(file) if !file.is_dir() => copy_file(file, &place),
+
+            Some(folder) => {
+                fs::create_dir_all(&place)?;
+                files::overlay(
+                    folder,
+                    &Layer::of(&self.name, &machine.scratch.with_file_name("shared-changes")),
+                    &place,
+                )
+            }
+
+            // As in Docker, a volume that is still empty gets what the image has there.
+            None => {
+                if !place.exists() {
+                    fs::create_dir_all(&place)?;
+                    fs::set_permissions(&place, fs::Permissions::from_mode(0o755))?;
+                }
+
+                let is_empty = fs::read_dir(&place)?.next().is_none();
+                if is_empty && in_image.is_dir() { copy_entries(in_image, &place) } else { Ok(()) }
+            }
+        }
+    }
+}
