@@ -18,6 +18,21 @@ use crate::workload::Behaviour;
 /// The share of the time for recovery after which a worker gives up. The runner must not end the phase first.
 const USED_SHARE: f64 = 0.8;
 
+/// The errors of an operation that has failed for want of an answer, as a read does: the harness's, and those of Python.
+const UNANSWERED: [&str; 6] = [
+    "timeout",
+    "TimeoutError",
+    "ConnectionRefusedError",
+    "ConnectionResetError",
+    "RemoteDisconnected",
+    "BrokenPipeError",
+];
+
+/// Returns true if a working application may have given that error.
+fn is_refusal(error: &str) -> bool {
+    !UNANSWERED.contains(&error) && !error.starts_with("http-5")
+}
+
 struct UntilRefused {
     inner: Boxed<Invocation>,
     limit: Duration,
@@ -58,9 +73,10 @@ impl Generator<Invocation> for UntilRefused {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        let error = event.error.as_deref().unwrap_or_default();
         match (worker, event.kind) {
-            (Some(worker), Kind::Fail) => _ = self.refused.insert(worker, event.error.clone().unwrap_or_default()),
-            (Some(worker), Kind::Ok | Kind::Info) => _ = self.refused.remove(&worker),
+            (Some(worker), Kind::Fail) if is_refusal(error) => _ = self.refused.insert(worker, error.to_owned()),
+            (Some(worker), Kind::Ok | Kind::Fail | Kind::Info) => _ = self.refused.remove(&worker),
             _ => {}
         }
         self.inner.update(now, worker, event);

@@ -14,6 +14,9 @@ use grudge_testbed::host::{RemoteCluster, provision_hosts};
 use grudge_testbed::nemesis::Backend;
 use ipnet::Ipv4Net;
 
+use super::runner::caveats::Caveat;
+use super::session;
+
 /// The place where a cluster is started.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -98,7 +101,7 @@ impl Deployment {
         kinds: &BTreeSet<FaultKind>,
     ) -> Result<RunningCluster, Failure> {
         match self {
-            Deployment::Namespaces => Ok(RunningCluster::Local(Arc::new(super::session::start_cluster(spec).await?))),
+            Deployment::Namespaces => Ok(RunningCluster::Local(Arc::new(session::start_cluster(spec).await?))),
 
             #[cfg(not(feature = "hosts"))]
             Deployment::Hosts { .. } => Err(Failure::left_out("SSH", "hosts")),
@@ -129,6 +132,21 @@ impl RunningCluster {
             #[cfg(feature = "hosts")]
             RunningCluster::Remote(remote) => remote.observer(),
         }
+    }
+
+    /// Returns a warning if services have ended as if their work were done. Some do so when they cannot start.
+    pub(crate) async fn completed_services(&self) -> Option<Caveat> {
+        let nodes = match self {
+            RunningCluster::Local(cluster) => cluster.completed_nodes().await,
+            #[cfg(feature = "hosts")]
+            RunningCluster::Remote(_) => Vec::new(),
+        };
+
+        let sentence = format!(
+            "{} exited with code 0, and the test went on without it; give a job `once`, or else read its log in nodes/",
+            nodes.join(", ")
+        );
+        (!nodes.is_empty()).then(|| Caveat::warning("service has ended", sentence))
     }
 
     /// Asks the first node for its version, if its system can be asked.

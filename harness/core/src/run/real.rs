@@ -166,6 +166,7 @@ impl PreparedRun {
         // The cluster is stopped even if the run has failed.
         let router = cluster.observer().router.clone();
         let outcome = run.execute(cluster.fault_backend(), stop).await;
+        let completed = cluster.completed_services().await;
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
 
@@ -175,7 +176,7 @@ impl PreparedRun {
         judgements.extend(network.map(messages::judge));
 
         let mask = system.log_mask();
-        for caveat in ignored {
+        for caveat in ignored.into_iter().chain(completed) {
             caveat.add_to(&mut judgements);
         }
         if let Some(pool) = &programs {

@@ -163,7 +163,8 @@ pub(super) struct ExitRules {
     may_complete: bool,
 }
 
-pub(super) enum AllowedExit {
+#[derive(PartialEq)]
+pub(crate) enum AllowedExit {
     /// The node is to be started again.
     Restart,
     /// It has done its work.

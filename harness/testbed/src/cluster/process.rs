@@ -325,9 +325,9 @@ impl NodeProcess {
         self.incarnation.0.exit_was_tolerated()
     }
 
-    /// Returns true if the present incarnation has ended in a way that its role allows at any time.
-    pub(crate) fn has_exited_by_design(&self) -> bool {
-        self.ended().and_then(|status| ExitRules::of(&self.launcher.start).allowance(status)).is_some()
+    /// Returns how the present incarnation has ended, if its role allows that at any time.
+    pub(crate) fn allowed_exit(&self) -> Option<AllowedExit> {
+        ExitRules::of(&self.launcher.start).allowance(self.ended()?)
     }
 
     /// Sets the additional arguments of the next incarnations.

@@ -132,9 +132,7 @@ impl Startup<'_> {
     }
 
     fn not_ready(&self, obstacles: &[(&NodeStart, String)]) -> ClusterError {
-        let describe = |(start, why): &(&NodeStart, String)| {
-            format!("{} of `{}`: {why}", start.node.name, start.service.roles.join("`, `"))
-        };
+        let describe = |(start, why): &(&NodeStart, String)| format!("{}: {why}", start.title());
         let first = obstacles.first().map_or(&self.unready[0], |(start, _)| start);
 
         ClusterError::NotServing {

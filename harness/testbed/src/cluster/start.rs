@@ -100,6 +100,14 @@ pub struct NodeStart {
 }
 
 impl NodeStart {
+    /// Returns its name with those of its roles. The author of an application does not know the numbers of its nodes.
+    pub(crate) fn title(&self) -> String {
+        match self.service.roles.as_slice() {
+            [] => self.node.name.clone(),
+            roles => format!("{} of `{}`", self.node.name, roles.join("`, `")),
+        }
+    }
+
     /// Returns the node's folder.
     pub(crate) fn home(&self) -> &Path {
         self.log.parent().expect("a log lies in its node's folder")

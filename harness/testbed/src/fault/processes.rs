@@ -233,7 +233,7 @@ pub(super) async fn await_death(process: &NodeProcess, fault: &str) -> Result<Pr
         .map_err(|_| no_receipt(format!("{name} is still running {SIGNAL_TIMEOUT:?} after SIGKILL")))?;
 
     // A node that has just exited as it may is down all the same, and the fault keeps it so.
-    if status.signal() != Some(Signal::SIGKILL as i32) && !process.has_exited_by_design() {
+    if status.signal() != Some(Signal::SIGKILL as i32) && process.allowed_exit().is_none() {
         return Err(no_receipt(format!("{name} did not end by SIGKILL: {}", describe_exit(status))));
     }
 

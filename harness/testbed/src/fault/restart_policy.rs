@@ -7,6 +7,7 @@ use grudge_linux::tasks;
 use tokio::time::{Instant, sleep};
 
 use super::late_exits::Watcher;
+use crate::cluster::exit::AllowedExit;
 use crate::cluster::process::NodeProcess;
 use crate::cluster::tail::last_lines;
 use crate::cluster::{Cluster, Crash, SharedState};
@@ -29,6 +30,14 @@ impl Cluster {
                 tasks::spawn(keep_running(node, self.shared()));
             }
         }
+    }
+
+    /// Returns the nodes that have exited without an error, and that no policy starts again, as in "n2 of `worker`".
+    pub async fn completed_nodes(&self) -> Vec<String> {
+        let state = self.state.lock().await;
+        let completed =
+            state.processes.iter().filter(|process| process.allowed_exit() == Some(AllowedExit::Completion));
+        completed.map(|process| process.launcher.start.title()).collect()
     }
 
     /// Waits until the nodes with a restart policy stay up, once all faults have ended. One that does not has crashed.
@@ -57,7 +66,7 @@ impl Cluster {
 fn is_unsettled(process: &NodeProcess) -> bool {
     process.launcher.start.service.restart != RestartPolicy::No
         && process.ended().map_or(process.present().began.elapsed() < SETTLING_TIME, |status| {
-            !status.success() && process.has_exited_by_design()
+            !status.success() && process.allowed_exit().is_some()
         })
 }
 

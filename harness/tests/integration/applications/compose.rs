@@ -111,7 +111,7 @@ fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
     let table = [
         (fails_once, "on-failure", 0, "processes: valid"),
         (fails_once, "no", 1, "exit code 1"),
-        ("sleep 1", "on-failure", 0, "processes: valid"),
+        ("sleep 1", "on-failure", 0, "n2 of `worker` exited with code 0"),
         ("sleep 1", "always", 0, "processes: valid"),
         ("sleep 1; exit 1", "always", 1, "again and again"),
     ];

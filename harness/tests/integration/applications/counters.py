@@ -45,6 +45,13 @@ def each_worker_has_doubled(history):
     assert [add.result for add in history.ok("add") if add.key == "1"] == [1, 2, 4, 8]
 
 
+class Hanging(Counter):
+    def invoke(self, op):
+        if self.worker == 0:
+            raise TimeoutError
+        return super().invoke(op)
+
+
 class SoldOut(Counter):
     def invoke(self, op):
         if (total := super().invoke(op)) > 10:
@@ -65,6 +72,7 @@ plan = Plan(
 )
 scripted = Plan(Counter, Gen.script(doubling), Gen.once(Op("read")), [Check.invariant(each_worker_has_doubled)])
 sold_out = Plan(SoldOut, Gen.repeat(Op("add", 5)), checks=[Check.invariant(sums_are_unique)])
+hanging = Plan(Hanging, Gen.repeat(Op("read")))
 
 wrong_open = plan._replace(client=type("Wrong", (Counter,), {"open": mistake}))
 wrong_invoke = plan._replace(client=type("Wrong", (Counter,), {"invoke": mistake}))

@@ -60,6 +60,13 @@ fn nothing_but_refusals_in_the_end_is_no_violation() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn reads_that_time_out_in_the_end_are_no_refusals() {
+    let Some(project) = counters("hanging", "no") else { return };
+    project.expect(&format!("sim kv.toml {NO_FAULTS}"), 1, &["liveness: invalid"]);
+}
+
+#[test]
 fn a_file_without_its_plan_is_refused() {
     let Some(project) = counters("other", "no") else { return };
     project.expect("test kv.toml", 254, &["must assign a Plan to `other`"]);

@@ -12,6 +12,9 @@ const TEST: &str = include_str!("plan.py");
 /// The port of a service that lists none, for the user to correct.
 const GUESSED_PORT: u16 = 8000;
 
+/// These rank before a dashboard, which also has a port and for which nothing waits.
+const USUAL_FRONTS: [&str; 8] = ["api", "app", "backend", "gateway", "nginx", "proxy", "server", "web"];
+
 /// A file to be written.
 pub struct NewFile {
     pub path: PathBuf,
@@ -25,8 +28,12 @@ pub struct NewFile {
 /// The file cannot be used.
 pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> Result<Vec<NewFile>, String> {
     let mut project = Project::read(file, &read_text(file)?)?;
-    if project.settings.is_some() {
-        return Ok(Vec::new());
+    let test = NewFile { path: file.with_file_name(TEST_NAME), text: TEST.to_owned() };
+    let test = Some(test).filter(|test| protocol.is_none() && !test.path.exists());
+
+    if let Some(settings) = &mut project.settings {
+        let is_named = settings.take_text("python")?.is_some_and(|name| name == TEST_NAME);
+        return Ok(Vec::from_iter(test.filter(|_| is_named)));
     }
 
     let services = translate(&mut project)?;
@@ -44,22 +51,26 @@ pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> 
         front.name
     );
     if path.exists() {
-        return Err(format!("{} exists, so add these lines to it:\n{settings}", path.display()));
+        return Err(format!(
+            "{} exists, so add these lines to it, and repeat this command:\n{settings}",
+            path.display()
+        ));
     }
 
     let text = format!("# Only Grudge reads this file. It may also override keys of the `services`.\n{settings}");
-    let test = NewFile { path: file.with_file_name(TEST_NAME), text: TEST.to_owned() };
-    let test = Some(test).filter(|test| protocol.is_none() && !test.path.exists());
     Ok([NewFile { path, text }].into_iter().chain(test).collect())
 }
 
-/// Guesses the service that clients call: one with ports, for which no other waits, and which the user builds.
+/// Guesses the service that clients call: one with ports and a usual name, for which no other waits, and which the user
+/// builds.
 fn front_of(services: &[ComposeService], port: Option<u16>) -> &ComposeService {
     let rank = |service: &&ComposeService| {
         let role = &service.role;
         let has_port = role.ports.iter().flatten().any(|listed| port.is_none_or(|port| port == *listed));
         let mut awaited = services.iter().flat_map(|other| other.role.after.iter().chain(&other.role.after_start));
-        (role.once, !has_port, awaited.any(|name| role.name.as_ref() == Some(name)), role.build.is_none())
+        let is_awaited = awaited.any(|name| role.name.as_ref() == Some(name));
+
+        (role.once, !has_port, !USUAL_FRONTS.contains(&service.name.as_str()), is_awaited, role.build.is_none())
     };
     services.iter().min_by_key(rank).expect("a project has a service")
 }
