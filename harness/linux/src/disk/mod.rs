@@ -122,6 +122,8 @@ pub enum DiskCommand {
     Troubles(DiskDefects),
     /// Lets waiting calls fail, since their processes are being killed.
     Release,
+    /// Makes all that was written so far durable.
+    Sync,
     /// Exempts files from defects and losses. They are given by their paths, whose last part may be a pattern.
     Exempt(Vec<PathBuf>),
     /// Lets the held call go on, and sets the event at which the next one is held.

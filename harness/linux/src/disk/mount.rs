@@ -237,6 +237,11 @@ impl Disk {
         self.order(DiskCommand::Release).await.map(drop)
     }
 
+    /// Makes all that was written so far durable.
+    pub async fn sync(&self) -> Result<(), DiskError> {
+        self.order(DiskCommand::Sync).await.map(drop)
+    }
+
     /// Simulates a loss of power. No process may use the disk.
     pub async fn lose(&self, seed: u64) -> Result<Loss, DiskError> {
         match self.order(DiskCommand::Lose { seed }).await? {

@@ -119,6 +119,7 @@ impl Server {
         let disk = &self.disk;
         match command {
             DiskCommand::Troubles(defects) => disk.set_defects(defects),
+            DiskCommand::Sync => disk.state().all_synced(true)?,
             DiskCommand::Release => disk.release(),
             DiskCommand::Exempt(paths) => disk.state().exempt(&paths)?,
             DiskCommand::Watch(watch) => disk.gate.watch(watch),

@@ -143,6 +143,7 @@ impl SimulatedDisk {
         match command {
             DiskCommand::Troubles(defects) => self.state.defects = defects,
             DiskCommand::Exempt(paths) => self.state.exempt(&paths)?,
+            DiskCommand::Sync => self.state.all_synced(true)?,
             DiskCommand::Release => self.held = None,
             DiskCommand::Watch(watch) => {
                 self.watch = watch;

@@ -51,6 +51,12 @@ pub(super) async fn start(
         startup.await_progress().await?;
     }
 
+    // An entry point installs its service at the first start, and syncs nothing, as that of PostgreSQL does with
+    // pg_hba.conf. A loss of power shall hit the running application, and not its installation.
+    for disk in startup.started.iter().filter_map(|process| process.disk.as_ref()) {
+        disk.sync().await?;
+    }
+
     startup.started.sort_by_key(|process| process.node.id);
     Ok(())
 }

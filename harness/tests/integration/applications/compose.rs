@@ -124,6 +124,20 @@ fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn a_loss_of_power_spares_what_a_service_has_written_before_it_was_ready() {
+    let script = "if test -z $(redis-cli -h db getset installed 1); then echo rule >/data/conf; fi; test -s /data/conf";
+    let worker = checking(script, "volumes: [/data], depends_on: { db: { condition: service_healthy } }");
+
+    let Some(project) = beside_redis(&worker) else { return };
+    project.expect(
+        "sim compose.yaml --faults power:worker --time 3s --fault-gap 1s --fault-hold 200ms --seed 1",
+        0,
+        &[],
+    );
+}
+
+#[test]
 fn a_partition_can_cut_only_the_links_between_two_services() {
     let Some(project) = beside_redis("\n  a: { image: ./redis }\n  b: { image: ./redis }") else { return };
     let line = "test compose.yaml --faults partition:db/b --time 2s --fault-gap 500ms --fault-hold 200ms --seed 1";
