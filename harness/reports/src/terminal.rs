@@ -72,6 +72,15 @@ pub fn print_status(text: &str) {
     }
 }
 
+/// Says which service each node of an application is, since all other lines name only nodes.
+fn services(results: &Results) -> Option<String> {
+    let system = results.spec.system.known()?;
+    let roles = system.named_roles(system.fixed_size()?).into_iter().filter(|role| !role.nodes.is_empty());
+
+    let entries: Vec<String> = roles.map(|role| format!("{}: {}", role.name, role.node_names().join(", "))).collect();
+    Some(escaped(&format!("{}\n", entries.join("; "))))
+}
+
 /// Renders the summary of a run.
 #[must_use]
 pub fn summary(results: &Results, folder: Option<&Path>) -> String {
@@ -90,6 +99,7 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
         escaped(&parameters.replace('\n', " "))
     );
 
+    text.extend(services(results));
     text += &tables(&results.operations, &results.faults);
     text.extend(results.disturbance().iter().map(|line| format!("\n{line}\n")));
     text.extend(results.shortfall().map(|shortfall| format!("\n{shortfall}\n")));

@@ -296,8 +296,9 @@ fn summary(spec: &TestSpec, results: &SeriesResults, wall: Duration) -> String {
 /// Formats the speed of a simulation: `simulated 41.2 s in 0.05 s of real time (824 times as fast)`
 fn speed(simulated: Duration, wall: Duration) -> String {
     let ratio = simulated.as_secs_f64() / wall.as_secs_f64().max(1e-9);
+    let decimals = if ratio < 1.0 { 2 } else { 0 };
     format!(
-        "simulated {:.1} s in {:.2} s of real time ({ratio:.0} times as fast)",
+        "simulated {:.1} s in {:.2} s of real time ({ratio:.decimals$} times as fast)",
         simulated.as_secs_f64(),
         wall.as_secs_f64()
     )

@@ -47,8 +47,7 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
     });
 
     for role in system.iter().flat_map(|system| system.named_roles(spec.nodes)).filter(|role| !role.nodes.is_empty()) {
-        let nodes: Vec<String> = role.nodes.iter().map(|node| format!("n{}", node + 1)).collect();
-        facts.push(format!("{} ran on {}", code(&role.name), nodes.join(", ")));
+        facts.push(format!("{} ran on {}", code(&role.name), role.node_names().join(", ")));
     }
 
     // An empty value leaves the system's own default.

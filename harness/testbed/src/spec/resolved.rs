@@ -228,7 +228,7 @@ pub(super) fn scheduler(
 fn script(spec: &TestSpec, system: Option<&System>) -> Vec<Step> {
     let roles = system.map(|system| system.named_roles(spec.nodes)).unwrap_or_default();
     let nodes_of = |peer: &String| match roles.iter().find(|role| role.name == *peer && !role.nodes.is_empty()) {
-        Some(role) => role.nodes.iter().map(|node| format!("n{}", node + 1)).collect(),
+        Some(role) => role.node_names(),
         None => vec![peer.clone()],
     };
 

@@ -273,6 +273,12 @@ pub struct NamedRole {
     pub is_group: bool,
 }
 
+impl NamedRole {
+    pub fn node_names(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| format!("n{}", node + 1)).collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

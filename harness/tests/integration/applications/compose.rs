@@ -42,7 +42,7 @@ fn a_service_starts_after_the_job_that_waits_for_the_database() {
     let worker = checking("test $(redis-cli -h store get schema) = '{'id}", after);
 
     let Some(project) = beside_redis(&format!("{worker}{job}")) else { return };
-    project.expect(SHORT, 0, &["2 nodes"]);
+    project.expect(SHORT, 0, &["2 nodes", "db: n1; worker: n2"]);
 }
 
 #[test]
