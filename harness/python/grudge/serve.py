@@ -73,7 +73,7 @@ class Worker:
         try:
             result = self.client.invoke(op)
         except Fail as error:
-            return {"type": "fail", "error": word_for(error), "over": isinstance(error.__cause__, OSError)}
+            return {"type": "fail", "error": word_for(error), "over": is_broken_connection(error.__cause__)}
         except Exception as error:
             if not self.is_outcome(error):
                 raise
@@ -94,6 +94,11 @@ class Worker:
         if isinstance(error, (Fail, Info, self.client.errors)):
             return True
         return isinstance(error, OSError) and error.filename is None
+
+
+def is_broken_connection(error: BaseException | None) -> bool:
+    # Libraries for HTTP also raise an OSError for a status, but one without a number.
+    return isinstance(error, (ConnectionError, TimeoutError)) or (isinstance(error, OSError) and bool(error.errno))
 
 
 def node_of(peer: Message) -> Node:

@@ -19,6 +19,7 @@ use crate::check::Check;
 use crate::plan::Plan;
 use crate::workload::{Behaviour, Setup};
 use description::PlanDescription;
+pub use refusals::Refusals;
 
 /// The name of the workload. It is in no list, since it has no operations and no checks without its program.
 pub const NAME: &str = "plan";
@@ -30,6 +31,9 @@ pub trait Planner: Send + Sync {
 
     /// Starts it unless it runs, so that the first operation need not wait for that.
     fn start(&self) -> Result<(), String>;
+
+    /// Returns the record that the clients of its run keep.
+    fn refusals(&self) -> &Refusals;
 
     /// Sends a request, and waits for the line that answers it.
     fn ask(&self, request: &Value) -> Result<String, String>;
@@ -57,6 +61,7 @@ fn parse<T: DeserializeOwned>(answer: &str) -> Result<T, String> {
 /// Builds the generators and checks of one run.
 pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Behaviour, String> {
     let PlanDescription { main, last, checks, integrity, passed_over } = parse(&planner.description()?)?;
+    let refusals = planner.refusals().clone();
     let session = Arc::new(Session { planner, failure: OnceLock::new() });
 
     let has_last_phase = last.is_some();
@@ -76,5 +81,5 @@ pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Beha
 
     let mut behaviour = plan.build(setup);
     behaviour.checks.insert(0, Check::optional("workload", move |_| session.failure.get().map(Diagnosis::unknown)));
-    Ok(if has_last_phase { behaviour } else { refusals::tolerate(behaviour, setup.options.recovery()) })
+    Ok(if has_last_phase { behaviour } else { refusals::tolerate(behaviour, refusals, setup.options.recovery()) })
 }

@@ -3,8 +3,8 @@
 //! A shop that is sold out refuses every order, and is right to. Only the test's author can tell that from a system that
 //! has not recovered, so nothing but refusals is no verdict.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use grudge_checkers::diagnosis::Diagnosis;
@@ -18,22 +18,24 @@ use crate::workload::Behaviour;
 /// The share of the time for recovery after which a worker gives up. The runner must not end the phase first.
 const USED_SHARE: f64 = 0.8;
 
-/// The errors of an operation that has failed for want of an answer, as a read does: the harness's, and those of Python.
-const UNANSWERED: [&str; 6] = [
-    "timeout",
-    "TimeoutError",
-    "ConnectionRefusedError",
-    "ConnectionResetError",
-    "RemoteDisconnected",
-    "BrokenPipeError",
-];
+/// The workers whose operation the application has just refused. A read that gets no answer fails, too, and the history
+/// does not tell the two apart.
+#[derive(Clone, Default)]
+pub struct Refusals(Arc<Mutex<BTreeSet<Worker>>>);
 
-/// Returns true if a working application may have given that error.
-fn is_refusal(error: &str) -> bool {
-    !UNANSWERED.contains(&error) && !error.starts_with("http-5")
+impl Refusals {
+    /// Notes that an operation has failed while its connection has stayed usable.
+    pub fn note(&self, worker: Worker) {
+        self.workers().insert(worker);
+    }
+
+    fn workers(&self) -> MutexGuard<'_, BTreeSet<Worker>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 struct UntilRefused {
+    refusals: Refusals,
     inner: Boxed<Invocation>,
     limit: Duration,
     began: Option<Duration>,
@@ -43,9 +45,14 @@ struct UntilRefused {
     given_up: Arc<OnceLock<String>>,
 }
 
-pub(super) fn tolerate(Behaviour { main, liveness, mut checks }: Behaviour, recovery: Duration) -> Behaviour {
+pub(super) fn tolerate(
+    Behaviour { main, liveness, mut checks }: Behaviour,
+    refusals: Refusals,
+    recovery: Duration,
+) -> Behaviour {
     let given_up = Arc::new(OnceLock::new());
     let liveness = UntilRefused {
+        refusals,
         inner: liveness,
         limit: recovery.mul_f64(USED_SHARE),
         began: None,
@@ -73,11 +80,12 @@ impl Generator<Invocation> for UntilRefused {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let error = event.error.as_deref().unwrap_or_default();
-        match (worker, event.kind) {
-            (Some(worker), Kind::Fail) if is_refusal(error) => _ = self.refused.insert(worker, error.to_owned()),
-            (Some(worker), Kind::Ok | Kind::Fail | Kind::Info) => _ = self.refused.remove(&worker),
-            _ => {}
+        if let Some(worker) = worker.filter(|_| event.kind != Kind::Invoke) {
+            let is_refused = self.refusals.workers().remove(&worker) && event.kind == Kind::Fail;
+            match is_refused {
+                true => self.refused.insert(worker, event.error.clone().unwrap_or_default()),
+                false => self.refused.remove(&worker),
+            };
         }
         self.inner.update(now, worker, event);
     }

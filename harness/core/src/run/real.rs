@@ -25,6 +25,7 @@ use grudge_workloads::workload::Workload;
 use jiff::Timestamp;
 
 use crate::run::deployment::{Deployment, RunningCluster};
+use crate::run::runner::caveats::Caveat;
 use crate::run::runner::{Run, RunResult, messages};
 use crate::run::{FinishedRun, client_programs, first_leader, folder, known, session};
 
@@ -136,8 +137,10 @@ impl PreparedRun {
 
         // The built-in clients are processes, too, if faults hit clients.
         let programs = clients.pool().filter(|_| system.has_client_program()).cloned();
-        let ignored = programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
-        for caveat in &ignored {
+        let mut caveats =
+            programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
+        caveats.extend(Caveat::shared_volumes(&spec, &system));
+        for caveat in &caveats {
             caveat.announce();
         }
 
@@ -166,7 +169,7 @@ impl PreparedRun {
         // The cluster is stopped even if the run has failed.
         let router = cluster.observer().router.clone();
         let outcome = run.execute(cluster.fault_backend(), stop).await;
-        let completed = cluster.completed_services().await;
+        caveats.extend(cluster.completed_services().await);
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
 
@@ -176,7 +179,7 @@ impl PreparedRun {
         judgements.extend(network.map(messages::judge));
 
         let mask = system.log_mask();
-        for caveat in ignored.into_iter().chain(completed) {
+        for caveat in caveats {
             caveat.add_to(&mut judgements);
         }
         if let Some(pool) = &programs {

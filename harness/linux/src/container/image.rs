@@ -70,7 +70,7 @@ impl Mount {
 }
 
 impl Image {
-    /// Creates what it shares with other nodes. The harness does so before the node's first start.
+    /// Creates what it shares with other nodes. The harness does so before any node starts.
     pub fn create_shared_mounts(&self, machine: &Machine) -> io::Result<()> {
         for (path, mount) in &self.mounts {
             let Mount::Shared(shared) = mount else { continue };
@@ -109,7 +109,7 @@ impl Image {
         for (path, mount) in volumes.chain(&self.mounts).collect::<BTreeMap<_, _>>() {
             match mount {
                 Mount::Volume => root.show(&self.volume(path, machine)?, path)?,
-                Mount::Shared(shared) => root.show(&shared.place(machine)?, path)?,
+                Mount::Shared(shared) => root.show(&shared.existing_place(machine)?, path)?,
                 Mount::Memory => files::mount_memory(&root.point(&machine.scratch, path)?)?,
                 Mount::Private(source) | Mount::ReadOnly(source) => root.show_privately(source, path, machine)?,
             }

@@ -24,8 +24,18 @@ pub struct SharedMount {
 
 impl SharedMount {
     /// Returns the place at which the harness has it.
-    pub(super) fn place(&self, machine: &Machine) -> io::Result<PathBuf> {
+    fn place(&self, machine: &Machine) -> io::Result<PathBuf> {
         rooted::resolve(&machine.scratch.with_file_name("shared"), &self.name)
+    }
+
+    /// Returns that place, and creates an empty folder there unless something exists.
+    pub(super) fn existing_place(&self, machine: &Machine) -> io::Result<PathBuf> {
+        let place = self.place(machine)?;
+        if !place.exists() {
+            fs::create_dir_all(&place)?;
+            fs::set_permissions(&place, fs::Permissions::from_mode(0o755))?;
+        }
+        Ok(place)
     }
 
     /// Creates it unless another node has. `in_image` is what it will cover in this node.
@@ -44,14 +54,12 @@ impl SharedMount {
                 )
             }
 
+            // A job may yet create this part of a volume, also as a file.
+            None if self.name.iter().count() > 1 => Ok(()),
+
             // As in Docker, a volume that is still empty gets what the image has there.
             None => {
-                if !place.exists() {
-                    fs::create_dir_all(&place)?;
-                    fs::set_permissions(&place, fs::Permissions::from_mode(0o755))?;
-                }
-
-                let is_empty = fs::read_dir(&place)?.next().is_none();
+                let is_empty = fs::read_dir(self.existing_place(machine)?)?.next().is_none();
                 if is_empty && in_image.is_dir() { copy_entries(in_image, &place) } else { Ok(()) }
             }
         }

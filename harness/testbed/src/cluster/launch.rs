@@ -74,11 +74,6 @@ impl Launcher {
             files.push(GivenFile { path: start.home().join(path), source, is_secret, keeps_existing: false });
         }
 
-        if let Some(image) = &start.programs[&ReleaseAge::Own].image {
-            let created = image.create_shared_mounts(&machine);
-            created.map_err(|cause| ClusterError::Container { node: start.node.name.clone(), cause })?;
-        }
-
         let log = OpenOptions::new().create(true).append(true).open(&start.log);
         Ok(Launcher {
             log: log.map_err(|cause| unusable(&start.log, cause))?,

@@ -33,6 +33,8 @@ pub(super) async fn start(
     patience: Duration,
     started: &mut Vec<NodeProcess>,
 ) -> Result<(), ClusterError> {
+    create_shared_mounts(nodes.iter().chain(&jobs).collect())?;
+
     let members = nodes.iter().chain(&jobs).map(|planned| planned.start.clone());
     let mut startup = Startup {
         unready: members.collect(),
@@ -58,6 +60,22 @@ pub(super) async fn start(
     }
 
     startup.started.sort_by_key(|process| process.node.id);
+    Ok(())
+}
+
+/// Fills the shared volumes before anything runs, in the order of start, as Compose does when it creates its containers.
+fn create_shared_mounts(mut waiting: Vec<&PlannedNode>) -> Result<(), ClusterError> {
+    while !waiting.is_empty() {
+        let is_waiting = |role: &String| waiting.iter().any(|other| other.start.service.roles.contains(role));
+        let is_due = |service: &Service| !service.after.iter().chain(&service.after_start).any(is_waiting);
+        let next = waiting.iter().position(|planned| is_due(&planned.start.service));
+
+        let PlannedNode { start, machine, .. } = waiting.remove(next.unwrap_or(0));
+        if let Some(image) = &start.programs[&ReleaseAge::Own].image {
+            let created = image.create_shared_mounts(machine);
+            created.map_err(|cause| ClusterError::Container { node: start.title(), cause })?;
+        }
+    }
     Ok(())
 }
 
@@ -153,7 +171,7 @@ impl Startup<'_> {
 
 /// Returns the reason why a node is not ready, if there is one.
 async fn probe(process: &NodeProcess, limit: Duration) -> Result<(), String> {
-    let Service { ports, ready, .. } = &process.launcher.start.service;
+    let Service { ports, are_ports_guessed, ready, .. } = &process.launcher.start.service;
     let connect = |port: &u16| timeout(limit, TcpStream::connect(SocketAddr::new(process.node.address, *port)));
 
     // The ports come first. They cost no process, and a database may pass its check while it is still being set up.
@@ -164,7 +182,9 @@ async fn probe(process: &NodeProcess, limit: Duration) -> Result<(), String> {
         let has_completed = status.success() && process.node.listener().is_none() && ready.is_empty();
         return if has_completed { Ok(()) } else { Err(format!("it has ended with {}", describe_exit(status))) };
     }
-    if !is_open && !ports.is_empty() {
+
+    let is_guess_over = *are_ports_guessed && process.present().began.elapsed() >= limit;
+    if !is_open && !ports.is_empty() && !is_guess_over {
         let advice = "; if none has to be, give its role or its `x-grudge` an empty list of `ports`";
         return Err(format!(
             "none of the ports {ports:?} is open{}",

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use grudge_linux::mutex::lock;
 use grudge_linux::simulation;
-use grudge_workloads::planned::Planner;
+use grudge_workloads::planned::{Planner, Refusals};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -26,6 +26,7 @@ pub(super) struct PlannerProcess {
     command: Vec<String>,
     environment: BTreeMap<String, String>,
     process: Mutex<Option<LineProgram>>,
+    refusals: Refusals,
 }
 
 /// The answer of a planner whose code has failed.
@@ -37,7 +38,12 @@ struct Refusal {
 impl PlannerProcess {
     pub(super) fn of(system: &System) -> PlannerProcess {
         let environment = system.secrets.variables().clone();
-        PlannerProcess { command: system.outside_command(&system.client), environment, process: Mutex::default() }
+        PlannerProcess {
+            command: system.outside_command(&system.client),
+            environment,
+            process: Mutex::default(),
+            refusals: Refusals::default(),
+        }
     }
 
     /// Starts a process, and returns it with its plan.
@@ -81,6 +87,10 @@ impl Planner for PlannerProcess {
         let process = self.take_process()?;
         *lock(&self.process) = Some(process);
         Ok(())
+    }
+
+    fn refusals(&self) -> &Refusals {
+        &self.refusals
     }
 
     fn ask(&self, request: &Value) -> Result<String, String> {

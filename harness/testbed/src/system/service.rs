@@ -48,6 +48,8 @@ pub struct Service {
     pub ready: Vec<String>,
     /// The ports of which one must be open by then; empty if none has to be.
     pub ports: Vec<u16>,
+    /// Set if its options may have chosen other ports, so that the wait for these is given up without an error.
+    pub are_ports_guessed: bool,
     pub restart: RestartPolicy,
     pub working_folder: Option<PathBuf>,
     pub host_name: Option<String>,
@@ -59,8 +61,23 @@ impl System {
     pub(crate) fn has_services(&self) -> bool {
         self.roles.iter().any(|role| {
             let has_order = role.once || role.predecessors().next().is_some();
-            has_order || role.image.is_some() || role.ready.is_some() || role.ports.is_some() || role.restart.is_some()
+            let has_readiness = role.image.is_some() || role.ready.is_some() || role.ports.is_some();
+            has_order
+                || has_readiness
+                || role.mounts.iter().any(|mount| mount.shared.is_some())
+                || role.restart.is_some()
         })
+    }
+
+    /// Describes the shared mounts to which nodes can write, as in "/data of `web`".
+    pub fn written_shared_mounts(&self) -> Vec<String> {
+        let mut places = Vec::new();
+        for role in self.roles.iter().filter(|role| !role.once) {
+            let owner = role.name.as_ref().map(|name| format!(" of `{name}`")).unwrap_or_default();
+            let written = role.mounts.iter().filter(|mount| mount.shared.is_some() && !mount.read_only);
+            places.extend(written.map(|mount| format!("{}{owner}", mount.to)));
+        }
+        places
     }
 
     /// Returns the service of the one node or job that this description [holds for](System::of_roles).
@@ -73,11 +90,18 @@ impl System {
         let ready = ready.or_else(|| config.healthcheck.as_ref().and_then(HealthCheck::command));
 
         // A worker often has the image of a web server, but another command and no port.
+        let only_adds_options = |args: &Vec<String>| {
+            args.first().is_some_and(|first| first.starts_with('-'))
+                || config.cmd.as_ref().is_some_and(|usual| !usual.is_empty() && args.starts_with(usual))
+        };
         let usual_ports = match self.client_port {
-            NO_PORT if self.command.is_empty() && self.args.is_none() => config.ports(),
+            NO_PORT if self.command.is_empty() && self.args.as_ref().is_none_or(only_adds_options) => config.ports(),
             NO_PORT => Vec::new(),
             port => vec![port],
         };
+
+        let listed_ports = last().find_map(|role| role.ports.clone());
+        let are_ports_guessed = listed_ports.is_none() && self.client_port == NO_PORT && self.args.is_some();
 
         let text = |text: &String| self.text(text, node);
         Ok(Service {
@@ -85,7 +109,8 @@ impl System {
             after: last().flat_map(|role| role.after.clone()).collect(),
             after_start: last().flat_map(|role| role.after_start.clone()).collect(),
             ready: ready.unwrap_or_default(),
-            ports: last().find_map(|role| role.ports.clone()).unwrap_or(usual_ports),
+            ports: listed_ports.unwrap_or(usual_ports),
+            are_ports_guessed,
             restart: last().find_map(|role| role.restart).unwrap_or_default(),
             working_folder: last().find_map(|role| role.working_folder.as_ref()).map(text).map(PathBuf::from),
             host_name: last().find_map(|role| role.host_name.clone()),

@@ -90,9 +90,10 @@ fn services_see_each_others_changes_in_a_volume_or_path_that_they_share() {
 
     project.write("src/file", "1");
     project.write("one", "2");
-    project.expect(SHORT, 0, &["these volumes are shared"]);
+    project.expect(SHORT, 0, &[]);
     if cfg!(target_arch = "x86_64") {
-        project.expect(&SHORT.replace("test", "sim"), 0, &[]);
+        let line = "sim compose.yaml --faults power:db --time 3s --fault-gap 1s --fault-hold 200ms --seed 1";
+        project.expect(line, 0, &["shared volumes: no loss of power or fault of disks reaches /file of `worker`"]);
     }
     assert_eq!([project.read("src/file"), project.read("one")], ["1", "2"]);
 }

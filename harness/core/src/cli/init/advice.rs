@@ -22,7 +22,7 @@ pub(super) fn on_start(system: &System, error: &str) -> String {
 
     let misses_file =
         ["No such file", "not found", "No module named", "Cannot find"].iter().any(|it| error.contains(it));
-    if misses_file && !was_reached && system.fixed_size().is_none() {
+    if misses_file && !was_reached && system.fixed_size().is_none() && !system.has_images() {
         advice.push(
             "A node starts in a folder of its own. Begin the paths of your files with {here}, which is the folder of \
              the system's file, or let a script change to it first."

@@ -306,8 +306,13 @@ impl Client for SlotSession {
                 transcript::extend(answer.exchanges);
                 self.answered_by = answer.node.map(|node| self.name_of(node));
 
+                let planner = &self.slot.0.shared.planner;
+                if let (Some(planner), ClientResponse::Fail { over: false, .. }) = (planner, &answer.response) {
+                    planner.refusals().note(Worker(self.slot.0.worker));
+                }
+
                 // In the operations of a plan, null is a result like any other.
-                match self.slot.0.shared.planner.is_some() {
+                match planner.is_some() {
                     true => answer.response.into_outcome(&Invocation::new(f)),
                     false => answer.response.into_outcome(invocation),
                 }

@@ -27,7 +27,7 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
     ("healthcheck", "interval retries start_interval start_period timeout"),
     ("networks", "attachable driver driver_opts enable_ipv4 enable_ipv6 external gw_priority interface_name internal"),
     ("networks", "ipam labels mac_address name priority"),
-    ("volumes", "bind consistency driver driver_opts external labels name tmpfs"),
+    ("volumes", "bind consistency driver driver_opts external labels tmpfs"),
     ("volume", "labels nocopy"),
     ("configs", "gid labels mode name uid"),
     ("secrets", "gid labels mode name uid"),

@@ -1,8 +1,7 @@
 //! Decides which volumes lie on the disk of one node, where faults reach them, and which are shared between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::keys::Notes;
 use super::service::ComposeService;
@@ -11,23 +10,28 @@ use crate::system::MountedPath;
 /// An entry of `volumes` whose source other services may mount, too.
 pub(super) struct Store {
     pub source: Source,
-    /// The folder of the source that is mounted, if not all of it is.
-    pub subpath: Option<String>,
     pub mount: MountedPath,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
-    Volume(String),
+    /// The name of a volume, followed by its `subpath`.
+    Volume(PathBuf),
     Path(PathBuf),
 }
 
-impl fmt::Display for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Source::Volume(name) => f.write_str(name),
-            Source::Path(path) => path.display().fmt(f),
-        }
+impl Source {
+    fn path(&self) -> &Path {
+        let (Source::Volume(path) | Source::Path(path)) = self;
+        path
+    }
+
+    /// Returns the outermost of these sources that contains it. A path of the machine stands alone: an application
+    /// often mounts its whole project, and its database would lose its disk for lying in a folder there.
+    fn outermost(&self, all: &BTreeSet<Source>) -> Source {
+        let Source::Volume(path) = self else { return self.clone() };
+        let outer = path.ancestors().map(|outer| Source::Volume(outer.to_owned()));
+        outer.filter(|outer| all.contains(outer)).last().unwrap_or_else(|| self.clone())
     }
 }
 
@@ -39,7 +43,8 @@ struct Usage {
 
 /// Adds the stores of all services to their roles.
 pub(super) fn place_stores(services: &mut [ComposeService], notes: &mut Notes) {
-    let usages = usages(services);
+    let sources = services.iter().flat_map(|service| &service.stores).map(|store| store.source.clone()).collect();
+    let usages = usages(services, &sources);
     note_nested_paths(&usages, notes);
 
     // A volume that nobody writes to still passes the files of one image on to the others.
@@ -47,16 +52,15 @@ pub(super) fn place_stores(services: &mut [ComposeService], notes: &mut Notes) {
         usage.mounts > 1 && (usage.is_written || matches!(source, Source::Volume(_)))
     };
     let shared: Vec<&Source> = usages.iter().filter(is_shared).map(|(source, _)| source).collect();
-    if !shared.is_empty() {
-        let names = Vec::from_iter(shared.iter().map(ToString::to_string)).join(", ");
-        notes.sentences.push(format!("these volumes are shared, so no fault of disks reaches them: {names}"));
-    }
 
     for ComposeService { role, stores, .. } in services {
-        for Store { source, subpath, mount } in stores.drain(..) {
-            match shared.binary_search(&&source) {
+        for Store { source, mount } in stores.drain(..) {
+            let outer = source.outermost(&sources);
+            match shared.binary_search(&&outer) {
                 Ok(number) => {
-                    let name = format!("volume-{number}{}", String::from_iter(subpath.map(|it| format!("/{it}"))));
+                    let below = source.path().iter().skip(outer.path().iter().count());
+                    let name =
+                        below.fold(format!("volume-{number}"), |name, part| format!("{name}/{}", part.display()));
                     role.mounts.push(MountedPath { shared: Some(name), ..mount });
                 }
                 Err(_) if mount.from.is_some() => role.mounts.push(mount),
@@ -69,11 +73,11 @@ pub(super) fn place_stores(services: &mut [ComposeService], notes: &mut Notes) {
     }
 }
 
-fn usages(services: &[ComposeService]) -> BTreeMap<Source, Usage> {
+fn usages(services: &[ComposeService], sources: &BTreeSet<Source>) -> BTreeMap<Source, Usage> {
     let mut usages: BTreeMap<Source, Usage> = BTreeMap::new();
     for service in services {
         for store in &service.stores {
-            let usage = usages.entry(store.source.clone()).or_default();
+            let usage = usages.entry(store.source.outermost(sources)).or_default();
             usage.mounts += usize::from(service.role.count.unwrap_or(1));
             usage.is_written |= !store.mount.read_only;
         }
@@ -89,7 +93,7 @@ fn note_nested_paths(usages: &BTreeMap<Source, Usage>, notes: &mut Notes) {
         let mut outer = path.ancestors().skip(1).filter_map(|folder| usages.get(&Source::Path(folder.to_owned())));
 
         if outer.any(|outer| outer.is_written || inner.is_written) {
-            nested.insert(source.to_string());
+            nested.insert(path.display().to_string());
         }
     }
 

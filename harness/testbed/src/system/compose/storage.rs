@@ -55,7 +55,10 @@ impl ComposeService {
         let read_only = entry.take_flag("read_only")? == Some(true);
 
         let mut options = entry.take("volume")?.unwrap_or_else(|| entry.with_scalar(()));
-        let subpath = options.take_text("subpath")?;
+        let subpath = options.take_text("subpath")?.unwrap_or_default();
+        if subpath.starts_with('/') || subpath.split('/').any(|part| part == "..") {
+            return Err(options.error("a `subpath` must lie inside its volume"));
+        }
         project.notes.finish("volume", &options)?;
         project.notes.finish("volumes", &entry)?;
 
@@ -65,9 +68,11 @@ impl ComposeService {
             ("volume", None) => self.role.volumes.push(mount.to),
 
             ("volume", Some(name)) => {
-                let declaration = project.resource("volumes", &name)?;
+                let mut declaration = project.resource("volumes", &name)?;
+                let name = declaration.take_text("name")?.unwrap_or(format!("{}_{}", project.name, name.text()?));
                 project.notes.finish("volumes", &declaration)?;
-                self.stores.push(Store { source: Source::Volume(name.text()?), subpath, mount });
+
+                self.stores.push(Store { source: Source::Volume(Path::new(&name).join(subpath)), mount });
             }
 
             ("bind", Some(source)) if source.text()? == Mount::NULL_DEVICE => {
@@ -89,7 +94,7 @@ impl ComposeService {
                 // An engine would create a folder that is missing.
                 let mount = MountedPath { from: is_ordinary.then(|| path.display().to_string()), ..mount };
                 let source = Source::Path(path.canonicalize().unwrap_or(path));
-                self.stores.push(Store { source, subpath: None, mount });
+                self.stores.push(Store { source, mount });
             }
             _ => return Err(entry.error("expected the `type` volume, tmpfs, or bind with a `source`")),
         }

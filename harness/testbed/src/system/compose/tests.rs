@@ -147,3 +147,23 @@ fn an_abbreviated_password_is_hidden() -> Result<(), String> {
     assert_eq!(variables_of(&system.roles[0]), ["DB_PASS={env:DB_PASS}", "PROXY_PASS=backend"]);
     Ok(())
 }
+
+#[test]
+fn mounts_are_shared_if_their_parts_of_a_volume_overlap() -> Result<(), String> {
+    let names = |first: &str, second: &str| {
+        let service = |volume, part| {
+            format!(
+                "{{ image: a, volumes: [{{ type: volume, source: {volume}, target: /d, volume: {{ subpath: {part} }} }}] }}"
+            )
+        };
+        let volumes = "volumes: { one: { name: same }, other: { name: same } }";
+        let system =
+            read(&format!("web: {}\n  db: {}\n{volumes}", service("one", first), service("other", second)), &[]);
+        system
+            .map(|it| Vec::from_iter(it.roles.into_iter().flat_map(|role| role.mounts).flat_map(|mount| mount.shared)))
+    };
+
+    assert_eq!(names("a", "a/b")?, ["volume-0", "volume-0/b"]);
+    assert!(names("a", "b")?.is_empty());
+    Ok(())
+}

@@ -59,8 +59,11 @@ pub(super) fn interpolate(mut rest: &str, variables: &Variables, notes: &mut Not
 /// Returns true for a variable such as `DB_PASS`. Its author cannot mark it with `{env:…}`, as that of a system's file can.
 pub(super) fn is_abbreviated_password(name: &str, value: &str) -> bool {
     // nginx's `proxy_pass` and its relatives have addresses.
-    let is_of_nginx = |subject: &str| ["PROXY", "CGI", "WSGI", "GRPC"].iter().any(|word| subject.ends_with(word));
-    !value.is_empty() && name.to_ascii_uppercase().strip_suffix("_PASS").is_some_and(|subject| !is_of_nginx(subject))
+    let is_other_word =
+        |before: &str| ["PROXY_", "CGI_", "WSGI_", "GRPC_", "BY", "COM"].iter().any(|it| before.ends_with(it));
+    let is_flag = ["", "true", "false"].contains(&value.to_ascii_lowercase().as_str());
+
+    !is_flag && name.to_ascii_uppercase().strip_suffix("PASS").is_some_and(|before| !is_other_word(before))
 }
 
 /// Returns the length of the name with which a text begins.

@@ -11,7 +11,10 @@ use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::CheckRecord;
 
 pub(super) use self::answers::{AnswerTally, is_unreadable};
+use grudge_testbed::fault::{FaultKind, Preparation};
 use grudge_testbed::finding::CheckId;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::system::System;
 
 use super::check_outcome::CheckOutcome;
 
@@ -51,6 +54,19 @@ impl Caveat {
             longest_outage.as_secs_f64()
         );
         Caveat::warning(NO_FAILOVER, sentence)
+    }
+
+    /// Creates the one for a test with faults of disks, if nodes write to places that these do not reach.
+    pub(crate) fn shared_volumes(spec: &TestSpec, system: &System) -> Option<Caveat> {
+        let places = system.written_shared_mounts();
+        let hits_disks =
+            spec.preparations().contains(&Preparation::DiskLayer) || spec.kinds().contains(&FaultKind::Wipe);
+
+        let sentence = format!(
+            "no loss of power or fault of disks reaches {}; to test such a volume, let only one node mount it",
+            places.join(", ")
+        );
+        (hits_disks && !places.is_empty()).then(|| Caveat::warning("shared volumes", sentence))
     }
 
     /// Says it on standard error, and in the run's log.
