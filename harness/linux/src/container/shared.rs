@@ -14,23 +14,18 @@ use crate::rooted;
 /// A mount through which a node sees the changes of all others that have one of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedMount {
-    /// Its name. `a/b` is a folder in `a`.
+    /// Its name. `a/b` is a part of `a`.
     pub name: PathBuf,
-    /// The file or folder of the machine with which it begins, and which is never changed.
+    /// The file or folder of the machine with which the whole begins, and which is never changed.
     pub origin: Option<PathBuf>,
     /// Set if this node cannot change it.
     pub is_read_only: bool,
 }
 
 impl SharedMount {
-    /// Returns the place at which the harness has it.
-    fn place(&self, machine: &Machine) -> io::Result<PathBuf> {
-        rooted::resolve(&machine.scratch.with_file_name("shared"), &self.name)
-    }
-
-    /// Returns that place, and creates an empty folder there unless something exists.
+    /// Returns the place at which the harness has it, and creates an empty folder there unless something exists.
     pub(super) fn existing_place(&self, machine: &Machine) -> io::Result<PathBuf> {
-        let place = self.place(machine)?;
+        let place = place_of(&self.name, machine)?;
         if !place.exists() {
             fs::create_dir_all(&place)?;
             fs::set_permissions(&place, fs::Permissions::from_mode(0o755))?;
@@ -40,22 +35,20 @@ impl SharedMount {
 
     /// Creates it unless another node has. `in_image` is what it will cover in this node.
     pub(super) fn create(&self, in_image: &Path, machine: &Machine) -> io::Result<()> {
-        let place = self.place(machine)?;
+        let whole = PathBuf::from_iter(self.name.iter().take(1));
+        let place = place_of(&whole, machine)?;
+
         match &self.origin {
             Some(_) if place.exists() => Ok(()),
             Some(file) if !file.is_dir() => copy_file(file, &place),
 
             Some(folder) => {
                 fs::create_dir_all(&place)?;
-                files::overlay(
-                    folder,
-                    &Layer::of(&self.name, &machine.scratch.with_file_name("shared-changes")),
-                    &place,
-                )
+                files::overlay(folder, &Layer::of(&whole, &machine.scratch.with_file_name("shared-changes")), &place)
             }
 
             // A job may yet create this part of a volume, also as a file.
-            None if self.name.iter().count() > 1 => Ok(()),
+            None if self.name != whole => Ok(()),
 
             // As in Docker, a volume that is still empty gets what the image has there.
             None => {
@@ -64,4 +57,8 @@ impl SharedMount {
             }
         }
     }
+}
+
+fn place_of(name: &Path, machine: &Machine) -> io::Result<PathBuf> {
+    rooted::resolve(&machine.scratch.with_file_name("shared"), name)
 }

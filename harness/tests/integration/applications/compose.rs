@@ -82,9 +82,11 @@ fn services_see_each_others_changes_in_a_volume_or_path_that_they_share() {
     let script = "echo a >>/folder/file; echo b >>/file; echo c >/shared/file";
     let job = format!("\n  job: {{ image: ./redis, command: [sh, -ec, {script:?}], volumes: [{volumes}'] }}");
 
-    let script = "test $(cat /folder/file)$(cat /file)$(cat /shared/file) = 1a2bc; test ! -w /shared";
-    let keys =
-        format!("volumes: [{volumes}:ro'], depends_on: {{ job: {{ condition: service_completed_successfully }} }}");
+    let script = "test $(cat /folder/file)$(cat /file)$(cat /shared/file) = 1a2bc; test ! -w /shared; \
+                  test $(cat /part) = 1a";
+    let keys = format!(
+        "volumes: [{volumes}:ro', ./src/file:/part], depends_on: {{ job: {{ condition: service_completed_successfully }} }}"
+    );
     let services = format!("{job}{}\nvolumes: {{ data: null }}", checking(script, &keys));
     let Some(project) = beside_redis(&services) else { return };
 

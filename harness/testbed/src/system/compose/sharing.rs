@@ -26,11 +26,19 @@ impl Source {
         path
     }
 
-    /// Returns the outermost of these sources that contains it. A path of the machine stands alone: an application
-    /// often mounts its whole project, and its database would lose its disk for lying in a folder there.
+    /// Returns the file or folder of the machine with which it begins, if there is one.
+    fn origin(&self) -> Option<String> {
+        let Source::Path(path) = self else { return None };
+        path.exists().then(|| path.display().to_string())
+    }
+
+    /// Returns the outermost of these sources that contains it.
     fn outermost(&self, all: &BTreeSet<Source>) -> Source {
-        let Source::Volume(path) = self else { return self.clone() };
-        let outer = path.ancestors().map(|outer| Source::Volume(outer.to_owned()));
+        let of_same_kind = if matches!(self, Source::Volume(_)) { Source::Volume } else { Source::Path };
+
+        // Monitors mount the root of the machine, and exchange no files through it.
+        let outer = self.path().ancestors().filter(|path| path.parent().is_some());
+        let outer = outer.map(|path| of_same_kind(path.to_owned()));
         outer.filter(|outer| all.contains(outer)).last().unwrap_or_else(|| self.clone())
     }
 }
@@ -45,7 +53,6 @@ struct Usage {
 pub(super) fn place_stores(services: &mut [ComposeService], notes: &mut Notes) {
     let sources = services.iter().flat_map(|service| &service.stores).map(|store| store.source.clone()).collect();
     let usages = usages(services, &sources);
-    note_nested_paths(&usages, notes);
 
     // A volume that nobody writes to still passes the files of one image on to the others.
     let is_shared = |(source, usage): &(&Source, &Usage)| {
@@ -61,7 +68,7 @@ pub(super) fn place_stores(services: &mut [ComposeService], notes: &mut Notes) {
                     let below = source.path().iter().skip(outer.path().iter().count());
                     let name =
                         below.fold(format!("volume-{number}"), |name, part| format!("{name}/{}", part.display()));
-                    role.mounts.push(MountedPath { shared: Some(name), ..mount });
+                    role.mounts.push(MountedPath { from: outer.origin(), shared: Some(name), ..mount });
                 }
                 Err(_) if mount.from.is_some() => role.mounts.push(mount),
                 Err(_) => {
@@ -83,22 +90,4 @@ fn usages(services: &[ComposeService], sources: &BTreeSet<Source>) -> BTreeMap<S
         }
     }
     usages
-}
-
-/// Names the paths that are also mounted as a part of a folder above them, since the two mounts share nothing.
-fn note_nested_paths(usages: &BTreeMap<Source, Usage>, notes: &mut Notes) {
-    let mut nested = BTreeSet::new();
-    for (source, inner) in usages {
-        let Source::Path(path) = source else { continue };
-        let mut outer = path.ancestors().skip(1).filter_map(|folder| usages.get(&Source::Path(folder.to_owned())));
-
-        if outer.any(|outer| outer.is_written || inner.is_written) {
-            nested.insert(path.display().to_string());
-        }
-    }
-
-    if !nested.is_empty() {
-        let paths = Vec::from_iter(nested).join(", ");
-        notes.sentences.push(format!("these paths share no changes with the mounted folders above them: {paths}"));
-    }
 }
