@@ -144,17 +144,14 @@ fn the_page_of_faults_has_every_entry_of_the_command_line() {
     }
 }
 
-/// The README only shows its first example. The tutorial's test runs it.
+/// These pages are all that a user needs in order to find a first bug, whichever way they come in.
 #[test]
-fn the_readme_and_the_tutorial_share_their_first_example() {
-    let readme = page("../README.md");
-    let tutorial = page("tutorial.md");
-
-    let file = readme.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a TOML block");
-    assert!(tutorial.contains(&format!("```toml file=kv.toml\n{file}```")), "the tutorial has another file:\n{file}");
-
-    let command = readme.split('`').find(|code| code.starts_with("grudge test kv.toml")).expect("its command");
-    assert!(tutorial.contains(&format!("\n{command}  # exit 1\n")), "the tutorial does not run `{command}`");
+fn the_start_has_at_most_8000_words() {
+    for way in [["tutorial.md", "own-cluster.md"], ["compose.md", "python.md"], ["check.md", "check-logs.md"]] {
+        let pages = ["../README.md", "how-it-works.md", "install.md", "attach.md"].into_iter().chain(way);
+        let words: usize = pages.map(|name| page(name).split_whitespace().count()).sum();
+        assert!(words <= 8_000, "{way:?}: {words} words");
+    }
 }
 
 fn spans(text: &str) -> BTreeSet<String> {

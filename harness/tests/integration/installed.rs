@@ -102,12 +102,8 @@ fn bash_loads_the_completions_and_completes_with_them() {
 fn every_command_has_a_manual_page() {
     let installed = Installed::new();
     installed.run("man pages", 0);
-    let help = installed.run("--help", 0);
-    let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    let names: Vec<&str> = commands.filter_map(|line| line.split_whitespace().next()).collect();
 
-    assert!(names.contains(&"test"), "{help}");
-    for name in names.iter().filter(|name| **name != "help") {
+    for name in grudge::cli::help::GROUPS.iter().flat_map(|group| group.commands) {
         let page = fs::read_to_string(installed.folder.path().join(format!("pages/grudge-{name}.1"))).expect(name);
         assert!(page.contains(".SH SYNOPSIS"), "{page}");
     }

@@ -16,6 +16,7 @@ mod explore;
 mod findings;
 mod foreign;
 mod formation;
+mod help;
 mod images;
 mod installed;
 mod logs;

@@ -29,7 +29,8 @@ Examples:
 Exit codes: 0 a release was named, 2 none was, 254 bad arguments, 255 grudge itself failed.";
 
 #[derive(Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+// It shares `--release` with other commands, but chooses the releases itself.
+#[command(after_help = AFTER_HELP, mut_arg("release", |option| option.hide(true)))]
 pub(super) struct BisectArgs {
     /// The two ends, as in 3.4.3..3.5.1; between them, the releases that the system's file lists are tried
     #[arg(long, value_name = "A..B")]

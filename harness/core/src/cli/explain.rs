@@ -37,7 +37,7 @@ pub(super) struct ExplainArgs {
     run: PathBuf,
     #[command(flatten)]
     system: super::recorded_system::RecordedSystemArgs,
-    /// On real processes, the number of runs without each fault
+    /// For real or simulated programs, the number of runs without each fault
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     tries: u32,
     /// Time limit

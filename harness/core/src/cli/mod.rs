@@ -27,6 +27,8 @@ mod explain;
 mod explore;
 mod export;
 mod firewall_args;
+#[doc(hidden)]
+pub mod help;
 mod history;
 mod history_input;
 mod hold;
@@ -37,6 +39,7 @@ mod install;
 mod list;
 mod maelstrom;
 mod merge;
+mod next_step;
 mod node;
 mod prune;
 mod recorded_system;
@@ -67,7 +70,9 @@ Exit codes:
   1    invalid: a check found a violation
   2    unknown: inconclusive
   254  bad arguments or a bad input file
-  255  grudge itself failed; this says nothing about the system under test";
+  255  grudge itself failed; this says nothing about the system under test
+
+The manual begins at docs/how-it-works.md, in the repository or in /usr/share/doc/grudge.";
 
 /// Returns the parser of a path that may lead into a store.
 fn stored_path() -> impl TypedValueParser<Value = PathBuf> {
@@ -103,7 +108,7 @@ enum Command {
     Install(install::InstallArgs),
     /// Test a system: start a cluster, inject faults under load, check the history
     Test(Box<test::TestArgs>),
-    /// Run a test in deterministic simulation: much faster, and repeatable from its seed
+    /// Run a test in deterministic simulation, where its seed repeats it exactly
     Sim(Box<sim::SimArgs>),
     /// Search a system for unknown defects, and shrink what fails
     Explore(Box<explore::ExploreArgs>),
@@ -179,14 +184,16 @@ enum Command {
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command()
+    help::arrange(Cli::command())
 }
 
 /// Runs the command in the arguments. Never panics: a bug in the harness is an exit code, too.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
-    let cli = match Cli::try_parse_from(args) {
+    let args = Vec::from_iter(args);
+    let cli = match Cli::try_parse_from(&args) {
         Ok(cli) => cli,
-        Err(error) => return refuse(&error),
+        // The help is laid out only now, since the start of every node and client would pay for that.
+        Err(error) => return refuse(&command().try_get_matches_from(&args).err().unwrap_or(error)),
     };
 
     // These processes write logs of their own.

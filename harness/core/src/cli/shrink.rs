@@ -16,6 +16,7 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::{self, TestSpec};
 use jiff::SignedDuration;
 
+use super::next_step;
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::open_run;
 use crate::campaign::shrink::{FailedRun, Goal, Origin, Original, SearchEnd, Shrinker, ShrunkTest};
@@ -118,6 +119,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     }
 
     terminal::print_status(&format!("written to {}\n", file.display()));
+    next_step::suggest("run it", &format!("{} {}", small.command, next_step::argument(&file)));
     Ok(Exit::Valid)
 }
 

@@ -461,7 +461,7 @@ impl Planner {
 
     /// Draws a test with the settings of a lead, in which its episode recurs among new ones.
     fn follow_lead(&mut self) -> Option<TestSpec> {
-        // State machines gain nothing by leads (docs/mutants.md).
+        // State machines gain nothing by leads (docs/figures.md).
         let has_leads = self.space.abilities().runs_programs && self.uses(Mechanism::Feedback);
         if !has_leads || !self.uses(Mechanism::Episodes) || !LEAD.draw(&mut self.rng) {
             return None;

@@ -75,6 +75,9 @@ fn show(
 
     terminal::print(&text);
     let missing = checks.iter().any(|check| matches!(check.state, CapabilityState::Missing { .. }));
+    if !missing && !json {
+        super::next_step::suggest("describe your system", "init --help");
+    }
     Ok(if missing { Exit::HarnessFailed } else { Exit::Valid })
 }
 
