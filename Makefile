@@ -6,6 +6,7 @@
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
 #                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
+# make book        the manual as a web site with a search, in target/book, with its links checked
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
@@ -137,6 +138,15 @@ build: cargo
 
 fast: cargo
 	cargo build --profile fast --locked --bin grudge
+
+.PHONY: book
+MDBOOK := 0.5.2
+book: cargo
+	@.ci/need python3 python3
+	@test -x target/mdbook/bin/mdbook || micromamba create -q -y -p $(CURDIR)/target/mdbook -c conda-forge mdbook=$(MDBOOK) \
+	  || cargo install --locked --debug --root target/mdbook mdbook@$(MDBOOK)
+	target/mdbook/bin/mdbook build docs
+	python3 .ci/book/check_links.py target/book
 
 .PHONY: install package
 install: cargo
@@ -270,12 +280,12 @@ ruff: python
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
-	  $(PYTHON_PACKAGE) harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
+	  $(PYTHON_PACKAGE) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python
-	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins $(PYTHON_PACKAGE)
+	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins .ci/book $(PYTHON_PACKAGE)
 	MYPYPATH=harness/python target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null docs/examples/shop
 
 fmt: cargo
