@@ -1,6 +1,5 @@
 //! The help, and the page of the manual that is generated from it.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs};
@@ -11,6 +10,9 @@ use grudge::cli::help::GROUPS;
 use crate::binary::{command, printed};
 
 const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
+
+/// So many shared arguments are not listed a second time.
+const MANY: usize = 15;
 
 const INTRODUCTION: &str = "\
 # Commands
@@ -40,7 +42,7 @@ fn only_the_long_help_has_the_rare_options() {
 
 #[test]
 fn the_command_that_a_run_suggests_is_accepted() {
-    for options in ["", "--bug raft-stale-read"] {
+    for options in ["--time 10s", "--bug raft-stale-read"] {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let run = |line: &str| command(folder.path(), line).output().expect("it runs");
 
@@ -60,10 +62,12 @@ fn the_page_of_commands_is_current() {
     let find = |name| grudge.find_subcommand(name).expect("the groups name commands");
 
     let mut page = INTRODUCTION.to_owned();
+    let mut described = Vec::new();
     for group in GROUPS {
         let _ = write!(page, "\n## {}\n", group.title);
-        for name in group.commands {
-            write_section(&mut page, find(*name), find("test"));
+        for command in group.commands.iter().flat_map(|name| with_subcommands(find(*name))) {
+            page += &section(command, &described);
+            described.push(command);
         }
     }
 
@@ -74,30 +78,34 @@ fn the_page_of_commands_is_current() {
     assert!(fs::read_to_string(file).is_ok_and(|found| found == page), "run this test with {REWRITE}=1");
 }
 
-/// Describes a command and those below it. The many options of a test are listed only for `test`.
-fn write_section(page: &mut String, command: &Command, test: &Command) {
+fn with_subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    let below = command.get_subcommands().filter(|below| !below.is_hide_set() && below.get_name() != "help");
+    std::iter::once(command).chain(below)
+}
+
+/// Describes a command. If it shares many arguments with an earlier one, it refers to that.
+fn section(command: &Command, earlier: &[&Command]) -> String {
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-    let _ = write!(page, "\n### {}\n\n{about}.\n", command.get_bin_name().expect("it was built"));
+    let mut text = format!("\n### {}\n\n{about}.\n", command.get_bin_name().expect("it was built"));
 
     let mut own = entries(command);
-    let of_test = BTreeSet::from_iter(entries(test));
-    let shared = own.iter().filter(|entry| of_test.contains(*entry)).count();
-
-    if 2 * shared > of_test.len() && command.get_bin_name() != test.get_bin_name() {
-        own.retain(|entry| !of_test.contains(entry));
-
-        let is_lacking = |name: &&str| shown(command).all(|option| option.get_long() != Some(name));
-        let lacking = shown(test).filter_map(Arg::get_long).filter(is_lacking).map(|name| format!("`--{name}`"));
-        let lacking = Vec::from_iter(lacking).join(", ");
-        let _ = writeln!(page, "It also takes the arguments of [`grudge test`](#grudge-test), except {lacking}.");
+    let shares_many = |other: &&&Command| entries(other).iter().filter(|entry| own.contains(entry)).count() >= MANY;
+    if let Some(base) = earlier.iter().find(shares_many) {
+        let of_base = entries(base);
+        own.retain(|entry| !of_base.contains(entry));
+        text += &reference(command, base);
     }
 
-    if !own.is_empty() {
-        let _ = write!(page, "\n{}", own.concat());
-    }
-    for below in command.get_subcommands().filter(|below| !below.is_hide_set() && below.get_name() != "help") {
-        write_section(page, below, test);
-    }
+    if own.is_empty() { text } else { format!("{text}\n{}", own.concat()) }
+}
+
+fn reference(command: &Command, base: &Command) -> String {
+    let is_lacking = |name: &&str| shown(command).all(|option| option.get_long() != Some(name));
+    let lacking = Vec::from_iter(shown(base).filter_map(Arg::get_long).filter(is_lacking));
+    let except = if lacking.is_empty() { String::new() } else { format!(", except `--{}`", lacking.join("`, `--")) };
+
+    let name = base.get_bin_name().expect("it was built");
+    format!("It also takes the arguments of [`{name}`](#{}){except}.\n", name.replace(' ', "-"))
 }
 
 fn shown(command: &Command) -> impl Iterator<Item = &Arg> {

@@ -30,6 +30,9 @@ use page::Page;
 
 use crate::runner::Test;
 
+/// The folders whose pages run: the manual, and the examples that prove its statements but would make it too long.
+const FOLDERS: [&str; 2] = ["docs", "harness/tests/isolated/docs/examples"];
+
 pub fn tests() -> Vec<Test> {
     let mut tests = rules::tests();
 
@@ -40,7 +43,7 @@ pub fn tests() -> Vec<Test> {
         }));
 
         // The commands of other pages need a checkout, and their Rust is tested by rustdoc.
-        if *path == root().join("README.md") || path.starts_with(root().join("docs")) {
+        if *path == root().join("README.md") || FOLDERS.iter().any(|folder| path.starts_with(root().join(folder))) {
             tests.push(page_test(path, "commands", shell::run_page));
             if fs::read_to_string(path).is_ok_and(|text| text.contains("```rust")) {
                 tests.push(page_test(path, "rust", |page| rust::check(page, root())));
