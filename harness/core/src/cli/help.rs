@@ -35,7 +35,7 @@ fn usual_options(command: &str) -> Option<&'static [&'static str]> {
         "sim" => &["workload", "faults", "nodes", "time", "rate", "seed", "seeds", "shrink"],
         "explore" => &["budget", "until-failure", "real", "workload", "faults", "nodes", "known", "seed"],
         "bisect" => &["releases", "finding", "tries", "jobs"],
-        "check" => &["model", "initial", "mapping", "preset", "clock-skew", "limit", "draw", "json"],
+        "check" => &["model", "initial", "unknown-initial", "mapping", "preset", "clock-skew", "limit", "draw", "json"],
         _ => return None,
     })
 }

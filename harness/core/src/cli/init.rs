@@ -256,7 +256,7 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
             false if results.spec.workload == planned::NAME => {
-                "The client of the test must make the requests of your application.".into()
+                "Put the requests of your application into the client of your test, such as plan.py.".into()
             }
             false => "The `protocol` or `client` of the file must be one that the server understands.".into(),
         });
