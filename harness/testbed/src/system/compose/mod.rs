@@ -84,6 +84,7 @@ fn translate(project: &mut Project) -> Result<Vec<ComposeService>, String> {
     for (name, node) in project.take_enabled_services()? {
         services.push(ComposeService::read(name, node, project)?);
     }
+    sharing::place_stores(&mut services, &mut project.notes);
 
     let jobs: BTreeSet<String> = services.iter().flat_map(|service| service.awaited_jobs.clone()).collect();
     let links: Vec<_> = services.iter().flat_map(|service| service.links.clone()).collect();
@@ -100,7 +101,6 @@ fn translate(project: &mut Project) -> Result<Vec<ComposeService>, String> {
         role.count = role.count.filter(|_| !role.once);
     }
 
-    sharing::place_stores(&mut services, &mut project.notes);
     Ok(services)
 }
 
