@@ -66,13 +66,16 @@ fn a_service_has_its_host_name_user_and_first_process() {
 fn a_mounted_path_of_the_machine_is_never_changed() {
     let script = "echo new >>/folder/file; echo new >>/file; test $(cat /folder/file)-$(cat /file) = oldnew-oldnew; \
                   test ! -w /fixed/file -a ! -w /fixed-file; : >/missing/file";
-    let volumes =
-        "volumes: [./src:/folder, ./src/file:/file, ./src:/fixed:ro, ./src/file:/fixed-file:ro, ./no:/missing]";
+    let volumes = "volumes: [./src:/folder, ./one:/file, ./conf:/fixed:ro, ./conf/file:/fixed-file:ro, ./no:/missing]";
     let Some(project) = beside_redis(&checking(script, volumes)) else { return };
 
-    project.write("src/file", "old");
+    let files = ["src/file", "one", "conf/file"];
+    for file in files {
+        project.write(file, "old");
+    }
+
     project.expect(SHORT, 0, &[]);
-    assert_eq!(project.read("src/file"), "old");
+    assert_eq!(files.map(|file| project.read(file)), ["old"; 3]);
     assert!(!project.folder.path().join("no").exists());
 }
 
