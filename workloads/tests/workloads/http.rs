@@ -257,6 +257,57 @@ fn an_unsupported_workload_is_rejected_with_a_reason() {
     );
 }
 
+/// Returns what a write at the first node comes to, and how many of the nodes have got it. Each node answers as given, or
+/// is down.
+async fn write_among(nodes: &[Option<Action<Response>>]) -> (Outcome, usize) {
+    let closed = ClosedPort::reserve();
+    let mut servers = Vec::new();
+    let mut cluster = Vec::new();
+    for (number, action) in nodes.iter().enumerate() {
+        let mut address = closed.address;
+        if let Some(action) = action {
+            let server = Server::<Http>::start(*action).await;
+            address = server.target(LONG_TIMEOUT).address;
+            servers.push(server);
+        }
+        cluster.push(Peer { node: format!("n{}", number + 1), address });
+    }
+
+    let api = json!({
+        "not-leader": [{ "status": 503, "is": "follower" }],
+        "read": { "request": "GET /kv/{key}" },
+        "write": { "request": "PUT /kv/{key}", "body": "{value}" },
+    });
+    let api = Arc::new(serde_json::from_value(api).expect("a description"));
+    let clients = connect("register", ClientBinding::Http(api, Asks::default())).expect("registers are described");
+
+    let target = Target { cluster: cluster.into(), ..servers[0].target(LONG_TIMEOUT) };
+    let outcome = clients.connect(&target).await.expect("the node serves").invoke(&write(1)).await;
+    (outcome, servers.iter().map(|server| server.observed.requests(Http::WRITE)).sum())
+}
+
+const FOLLOWER: Option<Action<Response>> = Some(Action::Reply(Response { status: 503, body: "follower" }));
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_goes_past_followers_and_dead_nodes_to_the_leader() {
+    let nodes = [FOLLOWER, None, FOLLOWER, Some(Action::Answer), Some(Action::Answer)];
+    assert_eq!(write_among(&nodes).await, (Outcome::ok(1, None), 3));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_only_followers_get_has_failed() {
+    assert_eq!(write_among(&[FOLLOWER, None, FOLLOWER]).await, (Outcome::fail("no-leader"), 2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_may_have_taken_effect_goes_to_no_further_node() {
+    for doubtful in [Action::Cut, Action::Reply(Response { status: 503, body: "timeout" })] {
+        let (outcome, requests) = write_among(&[FOLLOWER, Some(doubtful), Some(Action::Answer)]).await;
+        assert!(matches!(outcome, Outcome::Info { .. }), "{outcome:?}");
+        assert_eq!(requests, 2);
+    }
+}
+
 /// The client's node redirects every request to the leader with a 307.
 #[tokio::test]
 async fn described_redirections_are_followed() {

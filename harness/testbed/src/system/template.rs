@@ -24,7 +24,9 @@ const HTTP: &str = r#"
 read = { request = "GET /{key}", absent = [{ status = 404 }] }
 write = { request = "PUT /{key}", body = "{value}" }
 # cas = { request = "PUT /{key}?old={old}", body = "{new}" }
+# If followers do not forward requests, they have to redirect them, or refuse them with an answer that is listed here.
 # follow-redirects = true
+# not-leader = [{ status = 421 }]
 
 # With a way to ask for the leader, faults can aim at it.
 # [leader]

@@ -66,3 +66,19 @@ fn the_first_leader_is_the_one_that_the_test_asks_for() {
     let events = std::fs::read_to_string(folder.path().join("store/raft-register/latest/nodes/n2/events"));
     assert!(events.expect("n2 has events").lines().any(|line| line.starts_with("leading ")));
 }
+
+#[test]
+fn a_follower_that_only_refuses_is_not_accused() {
+    let Some(test) = ZooTest::new(&format!("exec {SERVER} refusing"), &[], "") else { return };
+    let printed = test.run_with(&["--nodes", "2", "--faults", "none", "--recovery", "5s"], 2);
+    assert!(printed.contains("`not-leader`"), "{printed}");
+}
+
+#[test]
+fn the_workers_of_a_follower_that_refuses_find_the_leader() {
+    let answer = "http.not-leader = [{ status = 503, is = 'not the leader' }]";
+    let Some(test) = ZooTest::new(&format!("exec {SERVER} refusing"), &[step("kill = 'all'", "100ms")], answer) else {
+        return;
+    };
+    test.run_with(&["--nodes", "3"], 0);
+}

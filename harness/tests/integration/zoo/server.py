@@ -150,6 +150,9 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(200, b"done")
 
     def relay(self, value=None):
+        if "refusing" in habits:
+            return self.answer(503, b"not the leader")
+
         self.upstream = self.upstream or HTTPConnection(first_node, 8000, timeout=0.2 if "stale" in habits else 30)
         try:
             self.upstream.request(self.command, self.path, value)

@@ -20,6 +20,9 @@ pub struct HttpBinding {
     /// Clients follow a redirection to another node of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follow_redirects: bool,
+    /// The answers by which a node says that it does not lead and has done nothing. The client then tries the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_leader: Vec<ResponseMatcher>,
     /// Reads the register `{key}`.
     pub read: Call,
     /// Sets the register `{key}` to `{value}`.
@@ -107,7 +110,9 @@ impl HttpBinding {
                 return Some(CallMistake { call: name, sentence: format!("http.{name}: {error}") });
             }
         }
-        None
+
+        let error = self.not_leader.iter().try_for_each(ResponseMatcher::check).err()?;
+        Some(CallMistake { call: "not-leader", sentence: format!("http.not-leader: {error}") })
     }
 }
 
@@ -223,7 +228,7 @@ mod tests {
         assert_eq!(api(|api| api["cas"] = json!(null)), Ok(()));
 
         type Change = fn(&mut serde_json::Value);
-        let table: [(Change, &str); 8] = [
+        let table: [(Change, &str); 9] = [
             (|api| api["read"]["request"] = json!("GET /kv"), "http.read: the request has no placeholder `{key}`"),
             (|api| api["write"]["body"] = json!("1"), "http.write: the request has no placeholder `{value}`"),
             (
@@ -237,6 +242,7 @@ mod tests {
             ),
             (|api| api["write"]["headers"] = json!({ "a b": "c" }), "http.write: `a b` is not a valid header name"),
             (|api| api["cas"]["failed"] = json!([{}]), "http.cas: a condition needs"),
+            (|api| api["not-leader"] = json!([{}]), "http.not-leader: a condition needs"),
             (|api| api["cas"]["request"] = json!("now"), "`now` is not a request"),
         ];
 

@@ -7,7 +7,8 @@
 //! deadline, the client is dead and its connection's task is aborted.
 //!
 //! A node that answers 307 or 308 has not done what it was asked. If the description says so, the request then goes to
-//! the node of the cluster that it names, over a connection for this request alone.
+//! the node of the cluster that it names, over a connection for this request alone. After an answer that the description
+//! lists under `not-leader`, it goes to the other nodes in the same way, one after the other.
 //!
 //! # Descriptions
 //!

@@ -117,7 +117,6 @@ impl Session {
         mut request: Request<String>,
         mut answered: Answered,
     ) -> Result<HttpResponse, RequestError> {
-        let deadline = self.deadline();
         let mut address = self.target().address;
 
         for _ in 0..MAX_REDIRECTS {
@@ -127,16 +126,41 @@ impl Session {
                 redirected.ok_or_else(|| RequestError::Rejected("redirected-out-of-cluster".to_owned()))?;
 
             // The node that sent the client here has done nothing, and neither has a node that cannot be reached.
-            let connected = timeout_at(deadline, HttpConnection::to(address, &self.target().access)).await;
-            let mut connection =
-                connected.unwrap_or_else(|_| Err("connect-timeout".to_owned())).map_err(RequestError::Rejected)?;
-
-            self.turn_to(address);
-            let asked = timeout_at(deadline, exchange(&mut connection, effect, request.clone())).await;
-            answered = self.checked(asked.unwrap_or(Err(RequestError::Timeout(effect))))?;
+            let detour = self.detour(address).await.map_err(RequestError::Rejected)?;
+            answered = self.exchange_over(detour, effect, request.clone()).await?;
         }
 
         Ok(answered.answer)
+    }
+
+    /// Makes one request at another node than its own. Returns none if that cannot be reached, so that nothing was sent.
+    pub(super) async fn step_at(
+        &mut self,
+        address: SocketAddr,
+        effect: Effect,
+        request: Request<String>,
+    ) -> Result<Option<HttpResponse>, RequestError> {
+        let Ok(detour) = self.detour(address).await else { return Ok(None) };
+        Ok(Some(self.exchange_over(detour, effect, request).await?.answer))
+    }
+
+    /// Opens a connection for one request.
+    async fn detour(&mut self, address: SocketAddr) -> Result<HttpConnection, String> {
+        let connected = timeout_at(self.deadline(), HttpConnection::to(address, &self.target().access)).await;
+        let connection = connected.map_err(|_| "connect-timeout")??;
+
+        self.turn_to(address);
+        Ok(connection)
+    }
+
+    async fn exchange_over(
+        &mut self,
+        mut detour: HttpConnection,
+        effect: Effect,
+        request: Request<String>,
+    ) -> Result<Answered, RequestError> {
+        let asked = timeout_at(self.deadline(), exchange(&mut detour, effect, request)).await;
+        self.checked(asked.unwrap_or(Err(RequestError::Timeout(effect))))
     }
 }
 

@@ -28,7 +28,7 @@ use super::outcome::RunOutcome;
 use super::recovery::{self, Recovery};
 use super::refusal::{self, Refusal};
 use super::slowness::Stall;
-use super::{held_locks, log_signature, silenced};
+use super::{followers, held_locks, log_signature, silenced};
 
 /// Number of a worker's last events in a counterexample.
 const MAX_EVENTS_PER_WORKER: usize = 4;
@@ -226,6 +226,10 @@ fn doubt_of_failure(
             let reason = format!("the client cannot read the system's answers ({error}), so recovery was not checked");
             return Some(CheckOutcome::Inconclusive(reason));
         }
+    }
+
+    if let Some(reason) = followers::excuse(history.events(), unrecovered, options.workers) {
+        return Some(CheckOutcome::Inconclusive(reason));
     }
 
     let faults = FaultTimes::of(&nemesis.periods);

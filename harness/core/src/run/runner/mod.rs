@@ -34,6 +34,7 @@ mod exchange_journal;
 pub(super) mod fake_register;
 mod fatal_lines;
 pub(crate) mod file_recorder;
+mod followers;
 mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;

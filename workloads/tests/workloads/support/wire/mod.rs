@@ -112,6 +112,11 @@ impl<W: Wire> Server<W> {
         server
     }
 
+    /// Returns it as the first node.
+    pub fn target(&self, timeout: Duration) -> Target {
+        target(self.address, timeout)
+    }
+
     /// Connects a client of the registers.
     pub async fn connect(&self, timeout: Duration) -> Box<dyn Client> {
         self.connect_for("register", timeout).await.expect("the scripted server accepts clients")
@@ -119,7 +124,7 @@ impl<W: Wire> Server<W> {
 
     /// Tries to connect a client for this workload.
     pub async fn connect_for(&self, name: &str, timeout: Duration) -> Result<Box<dyn Client>, String> {
-        workload::<W>(name).connect.connect(&target(self.address, timeout)).await
+        workload::<W>(name).connect.connect(&self.target(timeout)).await
     }
 }
 
