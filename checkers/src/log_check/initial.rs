@@ -10,6 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use crate::gate::{Assumptions, Canonical, Criterion, OrderUse};
+use crate::graph::OpId;
 use crate::history::log::OperationLog;
 use crate::history::{Event, History, Kind, Operation};
 use crate::model::{CasRegister, Data, Datum, Meaning, Model};
@@ -87,6 +88,15 @@ pub(super) fn doubt(
         }
         _ => None,
     }
+}
+
+/// Explains the writes of a counterexample that no row has, if there are any.
+pub(super) fn note_on_writes(log: &OperationLog, shown: &[OpId]) -> Option<String> {
+    let has_earlier_write = shown.iter().any(|op| *op as usize >= log.operation_count());
+    has_earlier_write.then(|| {
+        "a write without a row stands for a value that the key may have had when the log began; it had only one"
+            .to_owned()
+    })
 }
 
 /// Gives a log the writes that it needs with this skew, if its initial values are unknown.

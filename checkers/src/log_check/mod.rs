@@ -114,6 +114,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
             outcome = Outcome::of(unknown(reason, &log));
         }
         outcome.judgement.notes.extend(note);
+        outcome.judgement.notes.extend(initial::note_on_writes(&log, &outcome.evidence.shown));
     }
 
     let is_invalid = outcome.is_invalid() && !outcome.is_pinned;

@@ -83,3 +83,14 @@ fn a_proposal_takes_the_finest_time_and_cuts_a_request_line() {
     let output = check_piped(&["-", "--mapping", path(&write_file(&folder, "mapping.toml", proposal))], log.as_bytes());
     assert!(text(&output.stdout).contains(r#""y" had replaced "x""#), "{}", text(&output.stdout));
 }
+
+#[test]
+fn a_proposal_finds_the_results_of_reads_in_a_column_of_any_name() {
+    let log = "began,ended,verb,key,payload,gelesen,rack
+1,2,PUT,a,x,OK,r1
+3,4,PUT,a,y,OK,r2
+5,6,GET,a,,x,r1
+";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("alone is invalid") && refusal.contains("result = \"gelesen\""), "{refusal}");
+}

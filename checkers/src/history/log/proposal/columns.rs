@@ -1,8 +1,8 @@
 //! Guesses the column of each field by its name, and keeps the guess only if its cells fit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::times;
+use super::{OPERATIONS, times};
 use crate::history::log::mapping::{Field, Mapping};
 use crate::history::log::survey::Survey;
 
@@ -18,7 +18,7 @@ const NAMES: [(Field, &[&str]); 10] = [
     (Field::Type, &["responsestatuscode", "statuscode", "status", "outcome", "code"]),
     (Field::F, &["method", "operation", "command", "action", "verb", "function", "op"]),
     (Field::Argument, &["requestbody", "argument", "input", "payload", "written", "sent"]),
-    (Field::Result, &["responsebody", "result", "output", "reply", "response", "got"]),
+    (Field::Result, &["responsebody", "result", "output", "reply", "response", "answer", "got"]),
     (Field::Key, &["key", "path", "object", "url", "uri", "resource", "target"]),
     (Field::Process, &["client", "process", "session", "thread", "worker", "host", "instance"]),
     (Field::Value, &["value", "body", "etag"]),
@@ -62,7 +62,34 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
     columns.extend(
         survey.columns.get_index_of("name").filter(|_| !columns.contains_key(&Field::F)).map(|at| (Field::F, at)),
     );
+
+    let results = results_by_cells(survey, &columns);
+    columns.extend(results.map(|at| (Field::Result, at)));
     columns
+}
+
+/// Finds the results of reads in a column of any name, if no column of values has any. It is the only further column
+/// that has a text for some reads, and none for the other operations or else always the same, such as `OK`.
+fn results_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
+    let (_, names_of_reads) = OPERATIONS[0];
+    let is_read = |f: &str| names_of_reads.iter().any(|name| name.eq_ignore_ascii_case(f));
+    let reads = Vec::from_iter(survey.column(*columns.get(&Field::F)?).map(is_read));
+
+    let texts = |at: usize, of_reads: bool| -> BTreeSet<&str> {
+        let cells = survey.column(at).zip(&reads).filter(|(_, is_read)| **is_read == of_reads);
+        cells.map(|(cell, _)| cell).filter(|cell| !["", "-"].contains(cell)).collect()
+    };
+    if columns.contains_key(&Field::Result) || columns.get(&Field::Value).is_some_and(|at| !texts(*at, true).is_empty())
+    {
+        return None;
+    }
+
+    let has_results = |at: &usize| {
+        let of_others = texts(*at, false);
+        of_others.len() <= 1 && !texts(*at, true).is_subset(&of_others) && fits(survey, Field::Result, *at)
+    };
+    let free = (0..survey.columns.len()).filter(|at| !columns.values().any(|taken| taken == at));
+    if let [only] = Vec::from_iter(free.filter(has_results))[..] { Some(only) } else { None }
 }
 
 /// Returns true for the first line of a request: `GET /seat/4 HTTP/1.1`.
