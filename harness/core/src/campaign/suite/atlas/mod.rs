@@ -21,6 +21,7 @@ use procfs::{CpuInfo, Current, KernelVersion, Meminfo};
 use serde::{Deserialize, Serialize};
 
 use self::measure::AtlasRow;
+use self::render::Detail;
 use super::outcome::TestOutcome;
 use super::report::{SuiteReport, TestRow};
 use super::{Suite, SuiteTest};
@@ -128,11 +129,15 @@ impl Atlas {
     /// # Errors
     /// A file cannot be written.
     pub fn write(&self, page: &Path, origin: &str, notes: &[String]) -> Result<()> {
+        self.write_page(page, origin, Detail::OfRun { notes })
+    }
+
+    fn write_page(&self, page: &Path, origin: &str, detail: Detail<'_>) -> Result<()> {
         let picture = page.with_extension("svg");
         store::write(&picture, self.svg().as_bytes())?;
 
         let picture_name = picture.file_name().unwrap_or_default().to_string_lossy();
-        store::write(page, self.markdown(&picture_name, origin, notes).as_bytes())
+        store::write(page, self.markdown(&picture_name, origin, detail).as_bytes())
     }
 }
 
@@ -158,7 +163,7 @@ pub(crate) fn publish(suite: &Suite, report: &SuiteReport, jobs: usize, folder: 
     // The further page outlasts this run, so a partial or failed suite must not replace it.
     let is_complete = report.tests.len() == suite.tests.len() && report.exit() == Exit::Valid;
     match &settings.page {
-        Some(page) if is_complete => atlas.write(page, &origin, &notes),
+        Some(page) if is_complete => atlas.write_page(page, &origin, Detail::Lasting),
         _ => Ok(()),
     }
 }

@@ -47,6 +47,15 @@ const KEY: &str = "\
   is cold and other tests may run beside it, so it does not rank the systems.
 - `–` marks what the workload does not have.";
 
+/// How much a page tells beside its table.
+#[derive(Clone, Copy)]
+pub(super) enum Detail<'n> {
+    /// All that the suite has seen. `notes` are lines about the tests that were not valid.
+    OfRun { notes: &'n [String] },
+    /// Only the commands that refute a level, for a page that outlasts the run.
+    Lasting,
+}
+
 /// A cell of the table.
 struct AtlasCell {
     text: String,
@@ -112,21 +121,26 @@ impl AtlasRow {
     }
 
     /// Renders the section with its counterexamples, if it has any.
-    fn counterexamples(&self) -> Option<String> {
+    fn counterexamples(&self, detail: Detail<'_>) -> Option<String> {
         let findings = LEVELS.iter().zip(&self.findings.as_ref()?.0);
-        let lines = findings.filter_map(|(column, finding)| {
-            let Counterexample { command, model, reason } = finding.counterexample.as_ref()?;
+        let refuted = findings.filter_map(|(column, finding)| Some((column.title, finding.counterexample.as_ref()?)));
+        let refuted = Vec::from_iter(refuted);
 
+        let with_reason = |(level, Counterexample { command, model, reason }): &(&str, &Counterexample)| {
             // The reason quotes values that the system has returned.
-            let reason = reason.replace(|c: char| c.is_control() || c == '`', " ");
-            Some(format!("- Not {} (`{model}`), in `{command}`:\n  `{reason}`\n", column.title))
-        });
+            let reason = reason.replace(char::is_control, " ").replace('`', "'");
+            format!("- Not {level} (`{model}`), in `{command}`:\n  `{reason}`\n")
+        };
+        let of_one_run = |alike: &[(&str, &Counterexample)]| {
+            let levels = Vec::from_iter(alike.iter().map(|(level, _)| *level));
+            format!("- Not {}: `{}`\n", levels.join(", "), alike[0].1.command)
+        };
 
-        let lines: String = lines.collect();
-        if lines.is_empty() {
-            return None;
-        }
-        Some(format!("\n### {} {}\n\n{lines}", self.system, self.workload))
+        let lines: String = match detail {
+            Detail::OfRun { .. } => refuted.iter().map(with_reason).collect(),
+            Detail::Lasting => refuted.chunk_by(|one, next| one.1.command == next.1.command).map(of_one_run).collect(),
+        };
+        (!lines.is_empty()).then(|| format!("\n### {} {}\n\n{lines}", self.system, self.workload))
     }
 
     /// Returns its cells in a table with so many columns for faults.
@@ -177,19 +191,19 @@ impl Atlas {
     }
 
     /// Renders the page, which shows the file `picture` above the table.
-    pub(super) fn markdown(&self, picture: &str, origin: &str, notes: &[String]) -> String {
+    pub(super) fn markdown(&self, picture: &str, origin: &str, detail: Detail<'_>) -> String {
         let table = self.table_of(|cell| cell.linked.unwrap_or(cell.text));
         let mut page =
             format!("# CAP atlas\n\n{origin}\n\n![The table below, in colours]({picture})\n\n{KEY}\n\n{table}\n");
 
-        if !notes.is_empty() {
+        if let Detail::OfRun { notes: notes @ [_, ..] } = detail {
             page += &format!(
                 "\nThe suite also has tests without a row in this table. All its tests were valid, except these:\n\n- {}\n",
                 notes.join("\n- ")
             );
         }
 
-        let sections: String = self.rows.iter().filter_map(AtlasRow::counterexamples).collect();
+        let sections: String = self.rows.iter().filter_map(|row| row.counterexamples(detail)).collect();
         if !sections.is_empty() {
             page += "\n## Counterexamples\n\n";
             page += "`grudge check --model LEVEL` shows the operations in the history of such a run.\n";
