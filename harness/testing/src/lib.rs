@@ -1,10 +1,12 @@
-//! Helpers for the tests of all crates: skipping a test, and choosing how long it runs.
+//! Helpers for the tests of all crates: skipping a test, choosing how long it runs, and comparing generated files.
 //!
 //! A test that needs what this machine lacks (a system, a program, namespaces, a module of the kernel)
 //! calls [`skip`] and returns.
 //!
 //! `GRUDGE_REQUIRE` lists needs, with commas: a test that lacks one of them fails instead. Each skipped test is a line in
 //! the file that `GRUDGE_SKIPPED` names, so that `make test` can list them at its end.
+
+pub mod generated;
 
 use std::env;
 use std::fmt::Display;

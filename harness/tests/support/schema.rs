@@ -7,14 +7,12 @@ use std::fs;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
+use grudge_testing::generated;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-
-/// If this variable is set, the tests write the schemas instead of comparing them.
-const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
 
 /// The tables of a system's file whose types are those of the workloads. The harness's schemas include them.
 pub const CLIENT_TABLES: &str = "workloads/tests/schema/definitions.json";
@@ -40,13 +38,7 @@ pub fn path(file: &str) -> PathBuf {
 
 /// Asserts that a file of the repository has this schema.
 pub fn assert_current(file: &str, schema: &Value) {
-    let wanted = format!("{schema:#}\n");
-    if std::env::var_os(REWRITE).is_some() {
-        fs::write(path(file), wanted).expect("the schema can be written");
-    } else {
-        let found = fs::read_to_string(path(file)).expect("the schema can be read");
-        assert!(found == wanted, "{file} is older than its types: run this test with {REWRITE}=1");
-    }
+    generated::assert_current(&path(file), &format!("{schema:#}\n"));
 }
 
 /// Returns the words that a file may have for an enum, with their aliases. Its parser lists them when it refuses one.

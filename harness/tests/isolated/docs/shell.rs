@@ -10,6 +10,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use grudge::system::System;
+use grudge_testing::generated::{REWRITE, is_rewriting};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
@@ -24,12 +25,9 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// A command that takes longer is printed with its time.
 const SLOW: Duration = Duration::from_secs(5);
 
-/// The environment variable with which the outputs of simulations are written into the pages.
-const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
-
 /// Runs the page's steps in order. Returns the first failure, with its line and the command's output.
 pub fn run_page(page: &Page) -> Result<(), String> {
-    if std::env::var_os(REWRITE).is_some() {
+    if is_rewriting() {
         return rewrite(page);
     }
 
@@ -199,6 +197,11 @@ impl Shell {
 
         let mut bash = Command::new("bash");
         bash.current_dir(folder.path().join("page")).env("PATH", path).process_group(0);
+
+        // These stand for the installed package of Python.
+        bash.env("PYTHONPATH", super::root().join("harness/python"));
+        bash.env("PYTEST_PLUGINS", "grudge.pytest_plugin").env("PYTHONDONTWRITEBYTECODE", "1");
+
         let mut bash = bash.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("bash is installed");
         let input = bash.stdin.take().expect("the stream is piped");
         let replies = BufReader::new(bash.stdout.take().expect("the stream is piped"));

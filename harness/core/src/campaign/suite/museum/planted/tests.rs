@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use grudge_reports::{FailureClass, Triage};
 use grudge_testbed::console::exit::Exit;
+use grudge_testing::generated::assert_current;
 use jiff::Timestamp;
 use serde::Deserialize;
 
@@ -16,9 +17,6 @@ use super::*;
 use crate::campaign::suite::Suite;
 use crate::campaign::suite::outcome::TestOutcome;
 use crate::campaign::suite::report::{SuiteReport, TestRow};
-
-/// If this variable is set, the test of the catalogue writes its tables instead of comparing them.
-const REWRITE: &str = "GRUDGE_REWRITE_DOCS";
 
 /// The keys of `row.toml` that the catalogue shows.
 #[derive(Deserialize)]
@@ -83,12 +81,7 @@ fn the_catalogue_has_the_rows_of_today() {
     }
     assert_eq!(tables.next(), None, "the page lacks a table");
 
-    let wanted = paragraphs.join("\n\n");
-    if std::env::var_os(REWRITE).is_some() {
-        fs::write(&file, wanted).expect("the catalogue can be written");
-    } else {
-        assert!(page == wanted, "nodes/BUGS.md is older than harness/planted: run this test with {REWRITE}=1");
-    }
+    assert_current(&file, &paragraphs.join("\n\n"));
 }
 
 #[test]

@@ -13,13 +13,9 @@ use grudge::spec::TestSpec;
 use grudge_nodes::replica::bugs::Bug;
 use grudge_nodes::replica::failpoint::Failpoint;
 
-const UNKNOWN_NAME: &str = "no-such-name";
+use super::page;
 
-/// Reads a page of `docs/`.
-fn page(name: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(name);
-    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
+const UNKNOWN_NAME: &str = "no-such-name";
 
 /// Lists the words in a page's code spans, including the parts of longer ones such as `when = { leader = 1 }`.
 fn words_of(name: &str) -> Vec<String> {
@@ -178,20 +174,6 @@ fn names<T: ValueEnum>() -> BTreeSet<String> {
 fn first_cells(text: &str) -> BTreeSet<String> {
     let rows = text.lines().filter(|line| line.starts_with("| `") && !line.ends_with("| when the node stops |"));
     rows.filter_map(|row| row.split('|').nth(1)).flat_map(spans).collect()
-}
-
-#[test]
-fn the_table_of_faults_says_where_each_exists() {
-    let text = page("faults.md");
-    let table = text.split("\n\n").find(|part| part.contains("all nodes on this machine |")).expect("there is a table");
-    let rows: Vec<Vec<&str>> = table.lines().skip(2).map(|row| row.split('|').map(str::trim).collect()).collect();
-
-    let backends = [BackendKind::Processes, BackendKind::Hosts, BackendKind::Programs, BackendKind::Simulation];
-    for (column, backend) in (2..).zip(backends) {
-        let shown: BTreeSet<String> =
-            rows.iter().filter(|row| row[column] != "no").flat_map(|row| spans(row[1])).collect();
-        assert_eq!(shown, faults(|kind| kind.supports(backend)), "{backend:?}");
-    }
 }
 
 #[test]
