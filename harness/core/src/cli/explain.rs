@@ -91,6 +91,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
         false => {
             let report = store::relative(&folder.html());
             terminal::print(&format!("{symptom}\n  {}\nreport: {report}\n", explanation.lines().join("\n  ")));
+            super::next_step::suggest_bug_report(folder.path());
         }
     }
     Ok(Exit::Valid)

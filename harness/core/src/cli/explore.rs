@@ -14,6 +14,7 @@ use grudge_testbed::spec;
 use jiff::SignedDuration;
 
 use super::heading;
+use super::next_step;
 use super::spec_args::SpecArgs;
 use crate::campaign::explore::{
     AsPrograms, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest,
@@ -43,7 +44,8 @@ const MAX_DAYS: i64 = 30;
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ExploreArgs {
-    /// Time limit. Once there is a finding, the last third is for shrinking; a late finding gets that time in addition
+    /// Time limit. The first few runs measure the system, and always finish. After a finding, the last third is for
+    /// shrinking; a late finding gets that time in addition
     #[arg(long, value_name = "T", default_value = "10m", value_parser = parse_budget, help_heading = SEARCH)]
     pub(super) budget: SignedDuration,
     /// End the search after so many runs; in simulation, these and --seed repeat a search
@@ -142,7 +144,17 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     drop(status);
 
     terminal::print(&if args.json { report.to_json()? } else { terminal::escaped(&report.summary()) });
+    if !args.json {
+        suggest_next_step(&report);
+    }
     Ok(report.exit())
+}
+
+fn suggest_next_step(report: &SearchReport) {
+    match report.first_failure() {
+        Some(run) => next_step::suggest("read the counterexample", &format!("report {}", next_step::argument(run))),
+        None => next_step::suggest_option("go on from what this search has learned", "a longer --budget"),
+    }
 }
 
 /// Searches in the world of the settings, or else on real processes in the time that is left.

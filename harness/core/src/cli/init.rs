@@ -26,6 +26,7 @@ use grudge_workloads::operation::is_timeout;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
 
+use super::next_step::suggest;
 use crate::lab::{Lab, Trial};
 use crate::run::programs;
 
@@ -117,15 +118,15 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
         Err(refusal) => return Err(refusal),
     };
 
-    let next = match exit {
-        Exit::Valid if is_slow => format!(
-            "Its calls can take longer than the usual timeout. Next, test it under faults: grudge test {name} --timeout \
-             {SLOW_TIMEOUT:#}"
-        ),
-        Exit::Valid => format!("Next, test it under faults: grudge test {name}"),
-        _ => format!("Change the file or the server, and try it again: grudge init {name}"),
-    };
-    terminal::print(&terminal::escaped(&format!("{findings}\n{next}\n")));
+    terminal::print(&terminal::escaped(&format!("{findings}\n")));
+    match exit {
+        Exit::Valid if is_slow => {
+            terminal::print("Its calls can take longer than the usual timeout.\n");
+            suggest("test it under faults", &format!("test {name} --timeout {SLOW_TIMEOUT:#}"));
+        }
+        Exit::Valid => suggest("test it under faults", &format!("test {name}")),
+        _ => suggest("change the file or the server, and try it again", &format!("init {name}")),
+    }
     Ok(exit)
 }
 

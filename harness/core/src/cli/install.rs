@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::Args;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::names::quoted;
 use grudge_testbed::spec;
 use grudge_testbed::system::System;
 
@@ -40,6 +41,10 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
                 terminal::print(&format!("{}@{version}: {}\n", system.name, package.folder().display()));
             }
         }
+    }
+
+    if let Some(first) = args.systems.first() {
+        super::next_step::suggest("test it", &format!("test {}", quoted(first)));
     }
     Ok(Exit::Valid)
 }

@@ -12,7 +12,7 @@ use grudge_testbed::console::names::listed;
 use grudge_testbed::store;
 use jiff::Timestamp;
 
-use super::heading;
+use super::{heading, next_step};
 use crate::campaign::suite::changes::Changes;
 use crate::campaign::suite::outcome::TestStatus;
 use crate::campaign::suite::report::{self, SuiteReport};
@@ -122,6 +122,12 @@ impl SuiteOutput {
         }
 
         terminal::print(&if self.json { report.to_json()? } else { table::text(report, folder) });
+        if !self.json {
+            next_step::suggest(
+                "look at the runs in a browser",
+                &format!("serve --store {}", next_step::argument(&self.store)),
+            );
+        }
         Ok(report.exit())
     }
 }

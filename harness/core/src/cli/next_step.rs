@@ -3,14 +3,21 @@
 use std::path::Path;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_reports::{Results, terminal};
+use grudge_reports::{Results, small_test, terminal};
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::console::program;
 use grudge_testbed::store;
 
+use crate::campaign::series::SeriesResults;
+
 /// Suggests a command with these arguments, for that purpose.
 pub(super) fn suggest(purpose: &str, arguments: &str) {
     terminal::print_status(&terminal::escaped(&format!("Next, {purpose}: {} {arguments}\n", program::name())));
+}
+
+/// Suggests an option for the command that has just ended.
+pub(super) fn suggest_option(purpose: &str, option: &str) {
+    terminal::print_status(&format!("Next, {purpose}: add {option} to this command\n"));
 }
 
 /// Returns a path as an argument of such a command.
@@ -22,10 +29,31 @@ pub(super) fn argument(path: &Path) -> String {
 pub(super) fn after_run(results: &Results, folder: &store::RunFolder) {
     let has_faults = !results.faults.is_empty();
     match results.verdict {
-        Verdict::Invalid { .. } => suggest("make the test smaller", &format!("shrink {}", argument(folder.path()))),
+        Verdict::Invalid { .. } => after_failure(folder.path()),
         Verdict::Valid if has_faults => {
             suggest("try many more combinations of faults", &format!("explore {}", argument(&folder.test())));
         }
-        _ => {}
+        Verdict::Valid => suggest("choose faults for --faults", "list faults"),
+        Verdict::Unknown { .. } => {}
+    }
+}
+
+/// Suggests the first step that was not yet taken for the failed run in this folder.
+pub(super) fn after_failure(run: &Path) {
+    match run.join(small_test::FILE_NAME).exists() {
+        true => suggest_bug_report(run),
+        false => suggest("make the test smaller", &format!("shrink {}", argument(run))),
+    }
+}
+
+pub(super) fn suggest_bug_report(run: &Path) {
+    suggest("write a bug report", &format!("report {} --markdown", argument(run)));
+}
+
+/// Suggests what follows many seeds, if one has failed.
+pub(super) fn after_series(results: &SeriesResults) {
+    let mut failed = results.runs.iter().filter(|run| matches!(run.verdict, Verdict::Invalid { .. }));
+    if let Some(folder) = failed.find_map(|run| run.folder.as_ref()) {
+        after_failure(folder.path());
     }
 }

@@ -15,6 +15,7 @@ use grudge_testbed::store;
 use grudge_testbed::store::RunFolder;
 use grudge_testbed::store::json;
 
+use super::next_step;
 use super::recorded_system::RecordedSystemArgs;
 use crate::campaign::replay::{ReplayMode, ReplaySummary, ReplayTry, StoredRun, open_run};
 use crate::lab::{Folders, Lab};
@@ -94,6 +95,13 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
 
     let json = || json::pretty(&replayed).context("cannot write the result as JSON");
     terminal::print(&if args.json { json()? + "\n" } else { terminal::escaped(&summary(&replayed)) });
+    if !args.json && !args.bisect && recorded.signature.is_invalid() {
+        match replayed.tries.iter().find(|one| one.came_back) {
+            Some(failed) => next_step::after_failure(&failed.run),
+            None => next_step::suggest_option("unless the defect was repaired, try more often", "a higher --tries"),
+        }
+    }
+
     Ok(match exit(&replayed, args.bisect) {
         // The tries that were not run might have failed.
         Exit::Valid if replayed.tries.len() < args.tries as usize => {

@@ -118,6 +118,7 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
         tracing::warn!("the report of the run does not offer the small test: {error:#}");
     }
 
+    terminal::print_status(&comparison(&run, small.spec()));
     terminal::print_status(&format!("written to {}\n", file.display()));
     next_step::suggest("run it", &format!("{} {}", small.command, next_step::argument(&file)));
     Ok(Exit::Valid)
@@ -176,7 +177,20 @@ pub(super) fn in_simulation(
 }
 
 fn size(spec: &TestSpec) -> String {
-    format!("{}, {}, {:#}", counted(spec.script.len(), "fault"), spec.nodes_and_workers(), spec.time)
+    size_with(spec.script.len(), spec)
+}
+
+fn size_with(faults: usize, spec: &TestSpec) -> String {
+    format!("{}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_workers(), spec.time)
+}
+
+/// Says what shrinking has gained.
+fn comparison(run: &FailedRun, small: &TestSpec) -> String {
+    let before = size_with(run.schedule.faults.len(), &run.spec);
+    match size(small) {
+        after if after == before => format!("the test is no smaller than the run: {after}\n"),
+        after => format!("the run had {before}; the test has {after}\n"),
+    }
 }
 
 /// Shrinks a run, and prints statistics of the search.

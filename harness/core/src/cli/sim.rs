@@ -197,6 +197,9 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
     if args.shrink {
         shrink_each_kind(args, spec, backend, &results)?;
     }
+    if !args.json {
+        super::next_step::after_series(&results);
+    }
 
     let mut worst = results.worst_verdict();
     if !results.errors.is_empty() && !matches!(worst, Verdict::Invalid { .. }) && !interrupt::requested() {

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::Args;
+use grudge_linux::mutex;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::logging;
@@ -209,7 +210,7 @@ fn perform(
     let show = |running: &BTreeSet<String>| status.set_step(Vec::from_iter(running.iter().cloned()).join(", "));
 
     let on_end = |row: &TestRow| {
-        let Progress { running, ended } = &mut *progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let Progress { running, ended } = &mut *mutex::lock(&progress);
         *ended += 1;
         running.remove(&row.name);
         show(running);

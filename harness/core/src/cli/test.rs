@@ -148,6 +148,7 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
     } else {
         let seeds = counted(results.runs.len() + results.errors.len(), "seed");
         terminal::print(&format!("{}, {seeds}: {}\n", spec.name(), results.verdicts()));
+        super::next_step::after_series(&results);
     }
 
     let worst = results.worst_verdict();

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::names::quoted;
 use grudge_testbed::spec::{self, Assignments};
 use grudge_testbed::system::{System, SystemRef};
 use grudge_workloads::check::overall;
@@ -94,5 +95,15 @@ pub(super) fn run(args: &TryArgs) -> Result<Exit, Failure> {
 
     text.push_str(&terminal::judgements(&judgements));
     terminal::print(&text);
-    Ok(Exit::from(&overall(&judgements)))
+
+    let exit = Exit::from(&overall(&judgements));
+    if let Some(system) = args.system.as_ref().filter(|_| exit == Exit::Valid) {
+        let options = [("client", &args.client), ("workload", &args.workload)];
+        let options = options.iter().filter_map(|(name, value)| Some(format!(" --{name} {}", quoted(value.as_ref()?))));
+        super::next_step::suggest(
+            "test it under faults",
+            &format!("test {}{}", quoted(system), String::from_iter(options)),
+        );
+    }
+    Ok(exit)
 }

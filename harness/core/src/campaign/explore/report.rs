@@ -98,6 +98,12 @@ impl SearchReport {
         missed.had_enough_time() || self.coverage.runs_with_failover <= runs_without
     }
 
+    /// Returns the folder of the run that shows the first defect best.
+    pub(crate) fn first_failure(&self) -> Option<&Path> {
+        let Defect { signs, small } = self.defects.first()?;
+        Some(Path::new(small.as_ref().map_or(&signs[0].run, |small| &small.run)))
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         match self.doubt {
             _ if !self.defects.is_empty() => Exit::Invalid,

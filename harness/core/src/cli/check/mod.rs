@@ -91,6 +91,10 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
         worst = worst.worst(Verdict::Unknown { reason });
     }
 
+    if matches!(worst, Verdict::Invalid { .. }) && args.draw.is_none() && !args.json {
+        super::next_step::suggest_option("draw the counterexample", "--draw FOLDER");
+    }
+
     // The caller prints the error that is returned.
     let mut failures = failures.into_iter();
     let Some(last) = failures.next_back() else { return Ok(Exit::from(&worst)) };

@@ -1,10 +1,11 @@
 //! A model that is an external program: it reads a line of JSON for each step and answers with the next state.
 
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use grudge_checkers::model::{CallContext, Question, Told, ToldRules};
+use grudge_linux::mutex;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::system::{LineError, LineProgram};
 use grudge_workloads::planned::step;
@@ -24,7 +25,7 @@ pub(super) fn model(command: &str, initial: Value, rules: ToldRules, time: Durat
     let gets_key = rules.gets_key;
     let steps = move |question: &Question, context: &CallContext| {
         let line = step::question(question, context, gets_key);
-        let answer = program.lock().unwrap_or_else(PoisonError::into_inner).ask(&line, deadline);
+        let answer = mutex::lock(&program).ask(&line, deadline);
         let answer = match answer {
             Ok(answer) => step::states(&answer),
             Err(error @ LineError::Timeout) => Err(format!("{error} (--limit)")),

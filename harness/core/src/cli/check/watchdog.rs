@@ -3,8 +3,10 @@
 //! Searches watch both limits themselves, and end with a better reason. This ends the program if anything else goes on
 //! beyond them: a checker that keeps the whole history, or an algorithm that is slow on it.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use grudge_linux::mutex;
 
 use super::watching::watched;
 
@@ -29,18 +31,18 @@ impl Watchdog {
 
     /// Lets the time count from now on.
     pub(super) fn restart_clock(&self) {
-        *self.since.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *mutex::lock(&self.since) = Some(Instant::now());
     }
 
     /// Lets the time count anew if it counts at all, because more of the history was read.
     pub(super) fn note_reading(&self) {
-        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = mutex::lock(&self.since);
         *since = since.map(|_| Instant::now());
     }
 
     /// Lets the time count no longer, once there is a verdict.
     pub(super) fn stop_clock(&self) {
-        *self.since.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *mutex::lock(&self.since) = None;
     }
 
     /// Runs a check. If that exceeds a limit, `give_up` gets the reason, and has to end the program.
@@ -50,7 +52,7 @@ impl Watchdog {
     }
 
     fn exceeded(&self) -> Option<String> {
-        let since = *self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let since = *mutex::lock(&self.since);
         if since.is_some_and(|since| since.elapsed() > self.time.saturating_add(GRACE)) {
             return Some(format!("out of time ({:?}); a larger --limit may decide it", self.time));
         }
