@@ -53,11 +53,15 @@ impl SimReplica for znode::ZkReplica {
     }
 
     fn restore(world: &mut World<Self>) -> Result<(), &'static str> {
-        // A log that cannot be read may be the latest. Its node reports the damage at its next start.
         let logs: Option<Vec<_>> = world.ids().into_iter().map(|node| world.back_up(node)).collect();
-        if let Some(latest) = logs.into_iter().flatten().max_by_key(|log| backup::recency(&log.records)) {
-            world.restore(|node| backup::restored_log(&latest, node));
-        }
+
+        // A log that cannot be read may be the latest. Its node reports the damage when it starts again.
+        let Some(latest) = logs.into_iter().flatten().max_by_key(|log| backup::recency(&log.records)) else {
+            world.ids().into_iter().for_each(|node| world.restart(node));
+            return Err("a log cannot be read, so the nodes were only restarted");
+        };
+
+        world.restore(|node| backup::restored_log(&latest, node));
         Ok(())
     }
 
