@@ -168,27 +168,19 @@ pub fn extend(own: &[WorkloadInfo]) -> Result<(), String> {
 pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) -> Result<Workload, Unsupported> {
     let binding = binding.into();
     let source = Source::of(name, &binding)?;
-    let (name, program) = match &source {
-        Source::Listed(info) => (info.name, info.program),
-        Source::Planned { .. } => (planned::NAME, Program::PerProtocol),
-    };
+    let name = source.name();
     if options.workers == 0 || options.keys == Some(0) || options.rate.is_some_and(|rate| rate.is_nan() || rate <= 0.0)
     {
         return Err(Unsupported::Options { name });
     }
 
-    let (connect, planner) = match &source {
-        Source::Listed(info) => (clients(info, &binding), None),
-        Source::Planned { asks, planner } => (Arc::clone(asks), Some(Arc::clone(planner))),
-    };
-    let is_ephemeral = binding.protocol().is_some_and(Protocol::is_ephemeral);
-    let setup = Setup { options, clients: &*connect, reads: binding.reads(), is_ephemeral };
-    let Behaviour { main, liveness, mut checks } = source.build(&setup)?;
+    let mut workload = source.build(&binding, options)?;
+    let checks = &mut workload.checks;
 
     let of_protocol = binding.protocol().is_some_and(Protocol::numbers_writes).then_some(VersionScope::Global);
     let promise = options.versions.or(of_protocol);
 
-    for check in &mut checks {
+    for check in checks.iter_mut() {
         check.assumptions_mut().has_one_version_counter = promise == Some(VersionScope::Global);
     }
 
@@ -199,8 +191,6 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
         checks.push(if options.max_loss.is_some() { versions.excused_by_faults() } else { versions });
     }
 
-    let overtime = options.overtime.clone();
-    let workload = Workload { name, connect, program, planner, main, overtime, liveness, checks };
     check_options(&workload, options)?;
     if let Source::Listed(info) = source {
         check_client_options(info, &workload, &binding, options)?;
@@ -230,11 +220,32 @@ impl Source {
         listed.map(Source::Listed)
     }
 
-    fn build(&self, setup: &Setup<'_>) -> Result<Behaviour, Unsupported> {
+    fn name(&self) -> &'static str {
         match self {
-            Source::Listed(info) => Ok((info.build)(setup)),
-            Source::Planned { planner, .. } => planned::build(Arc::clone(planner), setup).map_err(Unsupported::Plan),
+            Source::Listed(info) => info.name,
+            Source::Planned { .. } => planned::NAME,
         }
+    }
+
+    fn build(&self, binding: &ClientBinding, options: &Options) -> Result<Workload, Unsupported> {
+        let is_ephemeral = binding.protocol().is_some_and(Protocol::is_ephemeral);
+        let reads = binding.reads();
+
+        let (connect, program, planner, Behaviour { main, liveness, checks }) = match self {
+            Source::Listed(info) => {
+                let connect = clients(info, binding);
+                let behaviour = (info.build)(&Setup { options, clients: &*connect, reads, is_ephemeral });
+                (connect, info.program, None, behaviour)
+            }
+            Source::Planned { asks, planner } => {
+                let setup = Setup { options, clients: &**asks, reads, is_ephemeral };
+                let behaviour = planned::build(Arc::clone(planner), &setup).map_err(Unsupported::Plan)?;
+                (Arc::clone(asks), Program::PerProtocol, Some(Arc::clone(planner)), behaviour)
+            }
+        };
+
+        let overtime = options.overtime.clone();
+        Ok(Workload { name: self.name(), connect, program, planner, main, overtime, liveness, checks })
     }
 }
 

@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use std::io::{self, Write as _};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::verdict::{Verdict, Witness};
+use grudge_linux::mutex;
 use grudge_testbed::console::names::{quoted, shortened, value_name};
 use owo_colors::OwoColorize;
 use serde_json::Value;
@@ -35,7 +36,7 @@ pub fn print(text: &str) {
     if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush())
         && error.kind() != io::ErrorKind::BrokenPipe
     {
-        *PRINT_ERROR.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        *mutex::lock(&PRINT_ERROR) = Some(error);
     }
 }
 
@@ -56,7 +57,7 @@ pub fn data_output() -> Box<dyn io::Write> {
 
 /// Returns the error of a result that could not be printed, if there is one.
 pub fn take_print_error() -> Option<io::Error> {
-    PRINT_ERROR.lock().unwrap_or_else(PoisonError::into_inner).take()
+    mutex::lock(&PRINT_ERROR).take()
 }
 
 /// Prints an error on standard error.

@@ -142,11 +142,7 @@ impl RunningCluster {
             RunningCluster::Remote(_) => Vec::new(),
         };
 
-        let sentence = format!(
-            "{} exited with code 0, and the test went on without it; give a job `once`, or else read its log in nodes/",
-            nodes.join(", ")
-        );
-        (!nodes.is_empty()).then(|| Caveat::warning("service has ended", sentence))
+        Caveat::ended_services(&nodes)
     }
 
     /// Asks the first node for its version, if its system can be asked.

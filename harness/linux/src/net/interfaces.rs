@@ -7,7 +7,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsRawFd, BorrowedFd};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST};
 use netlink_sys::Socket;
@@ -15,6 +15,7 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use nix::libc;
 
 use super::netlink::{self, attribute, nested, text};
+use crate::mutex;
 
 const VETH_INFO_PEER: u16 = 1;
 const IFLA_BRPORT_UNICAST_FLOOD: u16 = 9;
@@ -146,7 +147,7 @@ impl Interfaces {
         // Only one request is under way at a time, so all can have the same number.
         const SEQUENCE: u32 = 1;
 
-        let socket = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let socket = mutex::lock(&self.0);
         socket.send(&netlink::message(kind, NLM_F_REQUEST | flags, SEQUENCE, &parts.concat()), 0)?;
         netlink::answer(&socket, SEQUENCE)
     }

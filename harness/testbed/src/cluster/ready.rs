@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::node::{Crash, Node};
 use super::roles::{pause, roles};
+use super::start::title;
 use super::tail::last_lines;
 use super::{ClusterError, NodeObserver};
 use crate::store::exchanges;
@@ -37,11 +38,10 @@ pub(super) fn no_crash(observer: &NodeObserver) -> Result<(), ClusterError> {
         log.splice(..0, [words.to_string(), "…".to_owned()]);
     }
 
-    // The author of an application knows its services, and not the numbers of their nodes.
     let index = observer.nodes().iter().position(|other| other.name == node);
-    let role = observer.roles.iter().find(|role| index.is_some_and(|index| role.nodes.contains(&index)));
-    let node = role.map_or_else(|| node.clone(), |role| format!("{node} of `{}`", role.name));
-    Err(ClusterError::Died { node, status, log })
+    let roles = observer.roles.iter().filter(|role| index.is_some_and(|index| role.nodes.contains(&index)));
+    let roles = Vec::from_iter(roles.map(|role| role.name.clone()));
+    Err(ClusterError::Died { node: title(&node, &roles), status, log })
 }
 
 /// Waits until the first `count` nodes are ready.

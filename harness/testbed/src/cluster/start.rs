@@ -99,13 +99,15 @@ pub struct NodeStart {
     pub events: PathBuf,
 }
 
+/// Names a node with its roles. The author of an application does not know the numbers of its nodes.
+pub(super) fn title(node: &str, roles: &[String]) -> String {
+    if roles.is_empty() { node.to_owned() } else { format!("{node} of `{}`", roles.join("`, `")) }
+}
+
 impl NodeStart {
-    /// Returns its name with those of its roles. The author of an application does not know the numbers of its nodes.
+    /// Returns its name with those of its roles.
     pub(crate) fn title(&self) -> String {
-        match self.service.roles.as_slice() {
-            [] => self.node.name.clone(),
-            roles => format!("{} of `{}`", self.node.name, roles.join("`, `")),
-        }
+        title(&self.node.name, &self.service.roles)
     }
 
     /// Returns the node's folder.

@@ -2,9 +2,10 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use grudge_linux::mutex;
 use indicatif::ProgressBar;
 use tracing::Level;
 use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets, dynamic_filter_fn};
@@ -74,12 +75,12 @@ fn targets(ours: LevelFilter, others: LevelFilter) -> Targets {
 
 /// Also writes log lines to this file from now on; `None` ends that.
 pub fn set_run_log(file: Option<File>) {
-    *RUN_LOG.lock().unwrap_or_else(PoisonError::into_inner) = file;
+    *mutex::lock(&RUN_LOG) = file;
 }
 
 /// Prints lines on standard error above this progress line from now on; `None` ends that.
 pub fn set_progress(bar: Option<ProgressBar>) {
-    *PROGRESS.lock().unwrap_or_else(PoisonError::into_inner) = bar;
+    *mutex::lock(&PROGRESS) = bar;
 }
 
 /// A writer to standard error that keeps clear of the progress line.
@@ -87,7 +88,7 @@ struct Screen;
 
 impl Write for Screen {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let bar = PROGRESS.lock().unwrap_or_else(PoisonError::into_inner);
+        let bar = mutex::lock(&PROGRESS);
         match bar.as_ref() {
             Some(bar) => bar.suspend(|| io::stderr().write_all(bytes))?,
             None => io::stderr().write_all(bytes)?,
@@ -105,7 +106,7 @@ struct RunLog;
 
 impl Write for RunLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if let Some(file) = RUN_LOG.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+        if let Some(file) = mutex::lock(&RUN_LOG).as_mut() {
             file.write_all(bytes)?;
         }
         Ok(bytes.len())

@@ -1,8 +1,9 @@
 //! Attempts that a fault repeats until they succeed, without the cluster's lock.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use grudge_linux::mutex;
 use tokio::time::sleep;
 
 use super::FaultError;
@@ -55,7 +56,7 @@ impl Job {
         attempt: impl Fn(usize) -> F,
     ) -> Result<T, FaultError> {
         let last_error = Mutex::new("no answer".to_owned());
-        let last_error = || last_error.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_error = || mutex::lock(&last_error);
         let give_up = |why: &str| FaultError::no_receipt(&self.fault, format!("{what} {why}: {}", last_error()));
 
         let attempts = async {

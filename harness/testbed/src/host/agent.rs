@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
+use grudge_linux::mutex;
 use grudge_linux::net::{ExemptConnection, ProbeSocket, REPEAT};
 use grudge_linux::tasks;
 use grudge_workloads::client::{Client, Connect, Role, Target};
@@ -166,7 +167,7 @@ impl AgentServer {
                 Ok(ended.map_or_else(AgentResponse::NoFault, |proof| self.acted(id, proof)))
             }
             AgentCommand::Prove { proof } => {
-                let proof = self.proofs.lock().unwrap_or_else(PoisonError::into_inner).remove(&proof);
+                let proof = mutex::lock(&self.proofs).remove(&proof);
                 let receipt = proof.context("there is no such proof")?.receipt().await;
                 Ok(receipt.map_or_else(AgentResponse::NoFault, |receipt| AgentResponse::Receipts(vec![receipt])))
             }
@@ -201,7 +202,7 @@ impl AgentServer {
     /// Keeps a proof until the harness asks for it.
     fn acted(&self, id: u64, proof: Proof) -> AgentResponse {
         let number = self.last_proof.fetch_add(1, Ordering::Relaxed);
-        self.proofs.lock().unwrap_or_else(PoisonError::into_inner).insert(number, proof);
+        mutex::lock(&self.proofs).insert(number, proof);
         AgentResponse::Acted { id, proof: number }
     }
 
@@ -253,7 +254,7 @@ impl AgentServer {
 
     /// Reports news of the node. Its output before a crash is reported before the crash.
     fn report_news(&self, node: &AgentNode) {
-        let reported = &mut *node.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let reported = &mut *mutex::lock(&node.reported);
 
         // The crashes are read first, so that everything that a node wrote before its crash is read afterwards.
         let crashes = node.cluster.crashes();
@@ -309,7 +310,7 @@ impl AgentServer {
             drop(timeout(MAX_ROUND_TIME, async { tokio::join!(prober.listen(round, report_heard), send) }).await);
         });
 
-        let before = self.round.lock().unwrap_or_else(PoisonError::into_inner).replace(task.abort_handle());
+        let before = mutex::lock(&self.round).replace(task.abort_handle());
         if let Some(before) = before {
             before.abort();
         }

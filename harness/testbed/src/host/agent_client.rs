@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use grudge_linux::mutex;
 use grudge_linux::tasks;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -43,10 +44,6 @@ struct AgentConnection {
     last_received: Mutex<Instant>,
     /// The reason why it is lost, once it is.
     lost: watch::Sender<Option<String>>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Agent {
@@ -98,7 +95,7 @@ impl Agent {
 
     /// Takes the receiver of its notifications. It can be called only once.
     pub(super) fn news(&self) -> mpsc::UnboundedReceiver<Notification> {
-        locked(&self.connection.news).take().expect("the notifications are taken only once")
+        mutex::lock(&self.connection.news).take().expect("the notifications are taken only once")
     }
 
     /// Sends a command and waits for the response.
@@ -106,15 +103,15 @@ impl Agent {
         // The request is registered before it is sent, since its response may arrive at once.
         let id = self.connection.next_id.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        locked(&self.connection.waiting).insert(id, answer);
+        mutex::lock(&self.connection.waiting).insert(id, answer);
 
-        if let Some(orders) = locked(&self.orders).as_ref() {
+        if let Some(orders) = mutex::lock(&self.orders).as_ref() {
             drop(orders.send(AgentRequest { id, order }));
         }
 
         // If the agent was lost in between, only this request can still be waiting.
         if self.connection.lost.borrow().is_some() {
-            locked(&self.connection.waiting).remove(&id);
+            mutex::lock(&self.connection.waiting).remove(&id);
         }
 
         match answered.await {
@@ -143,7 +140,7 @@ impl Agent {
     /// Ends the agent, and waits until it has cleaned up.
     pub(super) async fn dismiss(&self) {
         // This closes the agent's input, which tells it to end.
-        locked(&self.orders).take();
+        mutex::lock(&self.orders).take();
         if timeout(SHUTDOWN_TIMEOUT, self.lost()).await.is_err() {
             tracing::warn!(
                 "host {}: the agent is still running {SHUTDOWN_TIMEOUT:?} after its connection ended",
@@ -164,7 +161,7 @@ impl AgentConnection {
         self.lost.send_if_modified(|lost| lost.is_none() && lost.replace(why).is_none());
 
         // Dropping the senders wakes every request that still waits.
-        locked(&self.waiting).clear();
+        mutex::lock(&self.waiting).clear();
     }
 }
 
@@ -210,11 +207,11 @@ async fn read_messages(
 ) {
     loop {
         let message = wire::read_message(&mut stream).await;
-        *locked(&connection.last_received) = Instant::now();
+        *mutex::lock(&connection.last_received) = Instant::now();
 
         match message {
             Ok(Some(AgentMessage::Answer { id, answer })) => {
-                if let Some(waiting) = locked(&connection.waiting).remove(&id) {
+                if let Some(waiting) = mutex::lock(&connection.waiting).remove(&id) {
                     drop(waiting.send(answer));
                 }
             }
@@ -235,15 +232,16 @@ async fn send_heartbeats(
     loop {
         let Some(orders) = orders.upgrade() else { return };
         let id = connection.next_id.fetch_add(1, Ordering::Relaxed);
-        let sent =
-            locked(&orders).as_ref().map(|orders| orders.send(AgentRequest { id, order: AgentCommand::Ping }).is_ok());
+        let sent = mutex::lock(&orders)
+            .as_ref()
+            .map(|orders| orders.send(AgentRequest { id, order: AgentCommand::Ping }).is_ok());
         if sent != Some(true) {
             return;
         }
 
         drop(orders);
         sleep(HEARTBEAT_INTERVAL).await;
-        let silent = locked(&connection.last_received).elapsed();
+        let silent = mutex::lock(&connection.last_received).elapsed();
         if silent > SILENCE_TIMEOUT {
             return connection.mark_lost(format!("nothing received from its agent for {} s", silent.as_secs()));
         }

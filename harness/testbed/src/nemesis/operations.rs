@@ -1,9 +1,10 @@
 //! The triggers that wait for an operation of a client, in a run of programs.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use grudge_checkers::history::Event;
+use grudge_linux::mutex;
 use tokio::sync::oneshot;
 
 use super::StepId;
@@ -43,6 +44,6 @@ impl OperationTriggers {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Waiting>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.0)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use grudge_linux::net::MAX_NODES;
+use grudge_nodes::replica::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{Mistake, MountedPath, NodeCounts, RestartPolicy, System};
@@ -275,7 +276,7 @@ pub struct NamedRole {
 
 impl NamedRole {
     pub fn node_names(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| format!("n{}", node + 1)).collect()
+        self.nodes.iter().map(|node| NodeId(*node as u64 + 1).to_string()).collect()
     }
 }
 

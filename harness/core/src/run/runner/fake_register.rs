@@ -2,7 +2,7 @@
 //! cluster in tests of the runner.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,6 +10,7 @@ use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::Register;
 use grudge_checkers::online::{Reads, Watch};
+use grudge_linux::mutex;
 use grudge_testbed::cluster::Crash;
 use grudge_testbed::fault::{Evidence, Fault, FaultError, InjectedFault, NamedLink, Receipt};
 use grudge_testbed::nemesis::Backend;
@@ -78,7 +79,7 @@ impl FakeRegister {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, RegisterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.state)
     }
 
     /// A workload of unique writes, and reads.

@@ -3,11 +3,12 @@
 //! Faults overlap, so the end of one undoes nothing by itself. The state of a node or a link is derived from all active
 //! faults whenever one has begun or ended: see [`SimInjector::settle`] and [`SimInjector::update_links`].
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
+use grudge_linux::mutex;
 use grudge_testbed::cluster::Crash;
 use grudge_testbed::cluster::maelstrom::MessageRule;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, Outage};
@@ -43,7 +44,7 @@ impl SimCluster {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SimInjector> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.0)
     }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Deref;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ use super::frame::Frame;
 use super::ports::Ports;
 use super::socket::FrameSocket;
 use super::{LinkConditions, PacketCounters};
+use crate::mutex;
 use crate::net::address::{EXEMPT, LAST, Link, Links};
 
 /// Number of frames that the thread reads or writes before it turns to the other.
@@ -147,7 +148,7 @@ impl Switch {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.state)
     }
 
     fn run(&self) {

@@ -1,11 +1,12 @@
 //! Carries messages between nodes, clients and services.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::set;
+use grudge_linux::mutex;
 use grudge_linux::net::Links;
 use grudge_linux::tasks;
 use grudge_workloads::maelstrom::has_stable_latency;
@@ -169,7 +170,7 @@ impl Router {
     }
 
     fn lock(&self) -> MutexGuard<'_, Network> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.0)
     }
 
     /// Begins the journal, with the times of a history that begins at this moment.

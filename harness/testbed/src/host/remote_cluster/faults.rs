@@ -1,11 +1,12 @@
 //! Faults in a cluster of hosts: resolves their targets, and has the agent of each target inject its part.
 
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Instant;
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
+use grudge_linux::mutex;
 use grudge_linux::net::Links;
 use grudge_linux::tasks::{join_all, try_join_all};
 use rand::RngExt;
@@ -142,7 +143,7 @@ impl RemoteCluster {
     }
 
     fn state(&self) -> MutexGuard<'_, RemoteFaultState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.state)
     }
 
     /// Tells each agent whether faults are active elsewhere: its node may be unable to start until they end.

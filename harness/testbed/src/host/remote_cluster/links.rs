@@ -6,10 +6,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_linux::mutex;
 use grudge_linux::net::{DeliveredLinks, Links, NetError, ProbeSocket};
 use grudge_linux::tasks::try_join_all;
 
@@ -66,13 +67,13 @@ impl ProbeRound {
     fn begin(&self, number: u64) -> Arc<DeliveredLinks> {
         let arrivals = Arc::new(DeliveredLinks::default());
         let round = Round { number, arrivals: Arc::clone(&arrivals) };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(round);
+        *mutex::lock(&self.0) = Some(round);
         arrivals
     }
 
     /// Records that a datagram has arrived over a link, if it belongs to the current round.
     pub(super) fn note(&self, round: u64, link: (usize, usize)) {
-        if let Some(current) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        if let Some(current) = &*mutex::lock(&self.0)
             && current.number == round
         {
             current.arrivals.note(link);

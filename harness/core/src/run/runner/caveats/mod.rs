@@ -69,6 +69,15 @@ impl Caveat {
         (hits_disks && !places.is_empty()).then(|| Caveat::warning("shared volumes", sentence))
     }
 
+    /// Creates the one for nodes that have ended as if their work were done, if there are any.
+    pub(crate) fn ended_services(nodes: &[String]) -> Option<Caveat> {
+        let sentence = format!(
+            "{} exited with code 0, and the test went on without it; give a job `once`, or else read its log in nodes/",
+            nodes.join(", ")
+        );
+        (!nodes.is_empty()).then(|| Caveat::warning("service has ended", sentence))
+    }
+
     /// Says it on standard error, and in the run's log.
     pub(crate) fn announce(&self) {
         tracing::warn!("{}: {}", self.topic, self.sentence);

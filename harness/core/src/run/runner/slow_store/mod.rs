@@ -3,10 +3,11 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_linux::mutex;
 use grudge_testbed::cluster::Crash;
 use grudge_testbed::fault::{Evidence, Fault, FaultError, FaultKind, InjectedFault, NamedLink, Receipt};
 use grudge_testbed::nemesis::Backend;
@@ -79,7 +80,7 @@ impl SlowStore {
     }
 
     fn state(&self) -> MutexGuard<'_, StoreState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.state)
     }
 }
 

@@ -3,9 +3,10 @@
 //! Every call that can run the code of a replica is [contained](contain).
 
 use std::mem::{replace, take};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
+use grudge_linux::mutex;
 use grudge_nodes::command::NodeArgs;
 use grudge_nodes::replica::{ClientId, NodeId, Time};
 use grudge_nodes::runtime::sim::{self, Activity, ActivityKind, Death, Scrutiny, SimOptions, ViolationKind};
@@ -87,9 +88,8 @@ impl<P: SimReplica> ReplicaWorld<P> {
         let of_node = |node| NodeArgs { id: id(node).0, join: false, ..arguments.clone() };
         let arguments = Arc::new(Mutex::new(Vec::from_iter((0..spec.nodes).map(of_node))));
         let shared = Arc::clone(&arguments);
-        let configure = move |id: NodeId, _incarnation: u64, wall: Time| {
-            config(shared.lock().unwrap_or_else(PoisonError::into_inner)[index(id)].clone(), wall)
-        };
+        let configure =
+            move |id: NodeId, _incarnation: u64, wall: Time| config(mutex::lock(&shared)[index(id)].clone(), wall);
 
         let options = SimOptions::fast(spec.nodes as u64);
         let mut simulator = contain(|| sim::World::with_wall_clocks(spec.seed, configure, options));
@@ -218,7 +218,7 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
 
     fn restore(&mut self) -> Result<(), &'static str> {
         contain(|| P::restore(&mut self.simulator))?;
-        for arguments in self.arguments.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+        for arguments in mutex::lock(&self.arguments).iter_mut() {
             arguments.kv.restore = Some("backup".into());
         }
         Ok(())
@@ -307,6 +307,6 @@ impl<P: SimReplica> Membership for ReplicaWorld<P> {
 
     fn replace_disk(&mut self, node: usize) {
         contain(|| self.simulator.replace_disk(id(node)));
-        self.arguments.lock().unwrap_or_else(PoisonError::into_inner)[node].join = true;
+        mutex::lock(&self.arguments)[node].join = true;
     }
 }

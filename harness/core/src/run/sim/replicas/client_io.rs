@@ -7,9 +7,10 @@
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
+use grudge_linux::mutex;
 use grudge_nodes::replica::{Replica, Time};
 use grudge_workloads::operation::{Invocation, Outcome};
 
@@ -93,7 +94,7 @@ impl<R: Replica> Clone for ClientIo<R> {
 
 impl<R: Replica> ClientIo<R> {
     fn state(&self) -> MutexGuard<'_, ClientIoState<R>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        mutex::lock(&self.0)
     }
 
     /// Time since the start of the world.
