@@ -2,6 +2,8 @@
 //! `{"n2": "left"}`.
 //!
 //! In the end each node must be where its last request has put it, and all members must see exactly that.
+//!
+//! Of the operations, 4 % are `join` and 2 % are `leave`.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,9 @@
 //!
 //! The checks are the two properties of a failure detector (Chandra and Toueg, 1996). *Completeness*: every node
 //! learns that a killed one is dead. *Eventual accuracy*: when the faults are over, every node finds all alive.
+//!
+//! A death is checked only after the time for its detection. A test with kills therefore begins with one, and holds
+//! kills for longer than that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

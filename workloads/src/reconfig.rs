@@ -3,6 +3,8 @@
 //!
 //! Unlike the fault `member`, a change may replace several voters at once, so that the old and the new majority have no
 //! node in common.
+//!
+//! At most half of all clients make changes, each about twice a second.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

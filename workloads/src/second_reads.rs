@@ -2,6 +2,9 @@
 //!
 //! An addition with an unknown outcome may take effect at any time, also between the last reads of two nodes. Only a read
 //! that begins after the element was seen can prove that its node lacks it.
+//!
+//! If the ordinary reads of `set` keep failing, its nodes are read one by one. A worker waits an eighth of `--recovery`
+//! for the answers of the other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

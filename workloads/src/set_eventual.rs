@@ -4,6 +4,9 @@
 //! which may be behind for as long as faults last and a while longer. After the last fault was healed, each set is
 //! read at each node until that shows everything that was acknowledged or shown anywhere. Judged: every node gets
 //! there, and nothing is shown that was never added.
+//!
+//! Even a slow node is asked for up to 200 sets for each worker. If the phase reaches its limit first, the run is
+//! `unknown`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,5 +1,8 @@
 //! Whole numbers and times in the spellings of people and spreadsheets: `0.0`, `1E+06`, `1,000,000`,
 //! `2026-03-01T10:00:00Z`.
+//!
+//! `1 000 000` is read, too. Ambiguous numbers are refused, such as `1.000` in a file with semicolons, or a rounded
+//! `1.23457E+11`.
 
 /// The number of digits that a spreadsheet shows of a number with an exponent: the others are lost.
 const SHOWN_DIGITS: usize = 6;

@@ -2,6 +2,9 @@
 //!
 //! The search for a sequential order follows the times, and may not end if those are off. Convergence looks at so few
 //! operations that they say too little about the clocks.
+//!
+//! So for `convergent`, offsets count only if they make a log of more than 16 operations linearizable. Other offsets
+//! might merely hide the last reads from the check.
 
 use super::clocks::Times;
 use super::outcome::Outcome;

@@ -1,4 +1,6 @@
 //! The end of the liveness phase: final reads that miss a write are repeated until their node has caught up.
+//!
+//! After half of `--recovery`, they are repeated for the last time, and a slow node gets no further keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

@@ -3,6 +3,8 @@
 //! Registers are first given to the [`guided`] search, which finds the order of a correct system in about linear time.
 //! A violation is proven by the [`exhaustive`] search, on the smallest part of the history that shows it: first the
 //! operations at which the guided search got stuck, then single keys, and at last everything.
+//!
+//! All keys are searched together, since each may have a legal order while no order fits all.
 
 mod estimate;
 mod exhaustive;

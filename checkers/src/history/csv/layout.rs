@@ -1,4 +1,7 @@
 //! Detects the row with the columns' names and the separator.
+//!
+//! Above the names may stand a title, comments, `sep=;` and empty rows. Between the rows, the reader also passes over
+//! empty rows, comments that begin with `#`, and the names once more. The values of `type` and `f` may have any case.
 
 use std::io::Read;
 

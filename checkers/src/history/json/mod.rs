@@ -3,6 +3,9 @@
 //! know are kept as text in [`Event::extra`].
 //!
 //! Line ends are optional: objects may follow each other in any way, and a file may be an array of them.
+//!
+//! Files that were typed are read as well: they may have a comma before a closing bracket, names of members in any
+//! case, and `process`, `time` and the like as text.
 
 mod objects;
 mod raw;

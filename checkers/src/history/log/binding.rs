@@ -1,4 +1,10 @@
 //! Finds the column of each field.
+//!
+//! A mapping file is refused if it names a column that a file lacks, or a JSON member that no record has. With `--map`,
+//! a missing column only gets a warning.
+//!
+//! If a mapping names `f` and a time, and translates operations or outcomes, these columns do not count by their names:
+//! a third time, `value` beside `argument` and `result`, and `version` unless the model needs it.
 
 use rustc_hash::FxHashMap;
 

@@ -1,4 +1,8 @@
 //! Rows that name other rows as their causes: a message, a parent span.
+//!
+//! A column `after` that no mapping names may mean something else. It is ignored if it names an id that several rows
+//! have; or if it has only numbers, and contradicts the times or names its own row. It is never ignored with `--merge`,
+//! `--clock-skew` or `--find-skew`. If it has ids other than numbers, a row that names itself loses only that cause.
 
 use rustc_hash::FxHashSet;
 

@@ -1,4 +1,8 @@
 //! Writes a log as a history of events, with all that is needed to judge it in the same way without its mapping.
+//!
+//! A converted log keeps its order in the fields `clock`, `time-resolution` and `time-margin`, and in a failed
+//! operation `ignore` for each row that only passes a cause on. A column that the mapping switches off gets the prefix
+//! `unused-`.
 
 use std::io::{self, Write};
 

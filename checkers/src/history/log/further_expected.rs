@@ -2,6 +2,9 @@
 //!
 //! If the `value` of a `cas` is a pair, that is either its old and its new value, or the new value of a register that
 //! holds pairs. Such a `cas` is stored in both ways, and all operations of the log decide.
+//!
+//! `expected` is ignored if the `value` of each `cas` is `[old, new]` already, and nothing shows that the register
+//! holds pairs.
 
 use serde_json::Value;
 

@@ -3,6 +3,13 @@
 //! Either `value` has only the arguments and `result` the answers, or `value` has both and `result` is a further
 //! column, such as a status. Only the rows can tell. Some sources can be read only once, so they are read in both ways
 //! until they have told.
+//!
+//! `result` is ignored if the reads seem to have their answers in `value`, or if it has only statuses, such as `200`.
+//! Then the row of a `cas` that was refused must itself say `fail`.
+//!
+//! A read's `value` is not its answer if it is empty, `-`, `?`, `nil`, `None`, `NULL` or `N/A`. If `result` looks like
+//! answers, neither is a `value` that all reads share, provided that it is 0 or `result` varies. Files with the same
+//! header are decided together.
 
 use std::collections::BTreeMap;
 

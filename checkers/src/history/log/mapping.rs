@@ -24,48 +24,64 @@ pub(super) const READS: &[&str] = &["read", "get", "read-local", "dequeue", "pop
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Mapping {
-    /// The column of each field. That of a nested member of JSON is its path, such as `http.status`. An empty
-    /// name switches a field off.
+    /// The column of each field. A nested member of JSON is named by its path: `http.status`. An empty name switches a
+    /// field off.
     #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub columns: BTreeMap<Field, String>,
-    /// The operation for each value of the field `f`; `ignore` leaves a row out.
+    /// The model's operation for each value of `f`, or `ignore` to leave such rows out. `"*"` matches all other values.
     pub operations: BTreeMap<String, String>,
-    /// The outcome for each value of the field `type`. In a key, `x` stands for any digit, and the value of `f` may
-    /// come first: `PUT 4xx`.
+    /// For each value of `type`: `invoke`, `ok`, `fail`, `info`, or `absent` for a read or deletion that found nothing.
+    ///
+    /// In a key, `x` stands for any digit, `"*"` for all other values, and the value of `f` may come first: `PUT 4xx`.
+    /// The most specific key wins.
     pub outcomes: BTreeMap<String, Status>,
-    /// How arguments and results are written.
+    /// `"json"` (the default), or `"text"` to compare values as they are written.
+    ///
+    /// An empty cell has no value.
     pub values: ValueForm,
-    /// The unit of times that are numbers.
+    /// The unit of times that are numbers: `ns`, `us`, `ms` or `s`.
     #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub time_unit: Option<TimeUnit>,
     /// The unit of durations.
     #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub duration_unit: Option<TimeUnit>,
-    /// True if a client is the same in all files that have its name.
+    /// True if a name means the same client in all files, as in rotated logs.
+    ///
+    /// By default each file has its own clients.
     pub shared_clients: bool,
-    /// Whether each client waits for an answer before it sends its next request.
+    /// Whether each client waits for an answer before its next request.
     pub sequential_clients: Option<bool>,
-    /// What has a clock of its own, unless a column names the clocks. By default it is each of several files, and each
-    /// client of a single file.
+    /// Whether each `file` or each `client` has its own clock.
+    ///
+    /// A column `clock` overrides this. By default each of several files has a clock, and each client of a single file.
     pub clocks: Option<ClockOwner>,
-    /// The step in which the clocks advance, if that is larger than the last digit of the times: `16ms`.
+    /// The step in which the clocks advance, such as `16ms`.
+    ///
+    /// It is needed only if it is larger than the last digit of the times.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub resolution: Option<Resolution>,
-    /// True if no column counts by its own name.
+    /// True if no column is used just for its name.
+    ///
+    /// Presets and proposed mappings set it.
     pub only_named_columns: bool,
-    /// For a field, a regular expression that takes a part of its cell: its first group, or else its match.
+    /// For a field, a regular expression whose first group, or else whole match, is used: `key = '^[^?]*'`. Cells that
+    /// do not match stay whole. Fields may share a column.
     #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub parts: BTreeMap<Field, Pattern>,
     /// The texts that stand for an empty cell, such as `-`.
     pub missing: Vec<String>,
-    /// True if a read or a write without a value had one that was not logged. Otherwise its key is empty.
+    /// True if a missing value was not logged. Otherwise it means an empty key.
     pub empty_is_unlogged: bool,
-    /// Operations and outcomes that depend on any columns. The first rule that applies counts.
+    /// Operations and outcomes that depend on any columns.
+    ///
+    /// The first matching rule with an `operation` overrides `operations`, and the first with an `outcome` overrides
+    /// `outcomes`.
     pub rules: Vec<Rule>,
-    /// For a log of plain text, a regular expression whose named groups are the columns.
+    /// For plain text, a regular expression whose named groups are the columns: `'^(?<start>\S+) (?<f>\w+)'`.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub line: Option<Pattern>,
-    /// True if lines that are no rows, such as warnings, are passed over and counted.
+    /// True to skip lines that are not rows, and prefixes before JSON, such as syslog's. Damaged rows still give
+    /// `unknown`.
     pub skip_stray_lines: bool,
 }
 

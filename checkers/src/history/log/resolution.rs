@@ -3,6 +3,9 @@
 //! The finest resolution of a log is its *tick*. Each operation is widened to all ticks in which it may have run, so
 //! that one has certainly ended before another began if its last tick is before the other's first. A start and an end of
 //! the same resolution need no widening, but a start and a duration do: 0 ms and 1 ms may mean from 0.9 to 2.8 ms.
+//!
+//! A column has the resolution of its most precise cell in that file. If it has 20 or more cells, all whole
+//! microseconds or milliseconds, the trailing zeros count as padding.
 
 use super::OperationLog;
 use super::mapping::{Field, Mapping};

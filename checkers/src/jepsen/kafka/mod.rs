@@ -21,6 +21,8 @@
 //! Polls are compared across operations only if no process subscribes, since the system may then reassign partitions at
 //! any time, and within an operation only if it has no `rebalance-log`. Transactions may interleave, and cycles of them
 //! are not looked for. The check takes O(n log n).
+//!
+//! What an aborted transaction has polled is checked too, and may be polled again.
 
 mod log;
 mod order;

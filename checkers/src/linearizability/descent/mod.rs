@@ -4,6 +4,8 @@
 //! cheaper than following all. The history is taken in [legs](leg), and an order that has passed a leg and some returns
 //! behind it is never revised. So time and memory are linear. A failure proves nothing, but says where to look for a
 //! violation.
+//!
+//! It is tried on registers with 1,000 operations or more.
 
 mod best_first;
 mod call;

@@ -1,4 +1,7 @@
 //! `grudge check`: checks histories of any origin.
+//!
+//! Several files are checked in parallel. If one cannot be read, the others are still checked. Ctrl-C ends the check of
+//! a single file at once; of several files, no further one is begun.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
