@@ -1,6 +1,14 @@
 //! The class and the fingerprint of a run that is not valid, by which runs with the same defect are grouped.
 //!
 //! Both are made of the class and the anomaly that a check has recorded, so the words of its reason may change freely.
+//!
+//! The detail of a crash is the fatal line of the log without its numbers, dates and folders, with the innermost
+//! function of a stack trace of Java, Go, Python or JavaScript. That of `liveness` includes the words of an HTTP
+//! answer. A stored run whose `results.json` has no `detail` may have another fingerprint than a new run with the same
+//! defect.
+//!
+//! Most defects keep one fingerprint. `make bench-triage` measures that for the planted bugs, and with `MODE=museum`
+//! for the museum.
 
 use std::fmt;
 

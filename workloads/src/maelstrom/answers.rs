@@ -1,4 +1,7 @@
 //! Checks that nodes answer, which all of Maelstrom's workloads have.
+//!
+//! Each kind of operation must succeed once, and transactions with a write count as a separate kind. A reply may have
+//! more keys than the protocol requires.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! After each fault, every node is asked for the keys that were written last before it and last during it. In the end,
 //! every node is asked for all keys.
+//!
+//! Those last reads take at most half of `--recovery`; the line `final reads` of the summary says if that was not
+//! enough.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

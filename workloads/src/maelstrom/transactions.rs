@@ -1,4 +1,6 @@
 //! Maelstrom's workloads of transactions.
+//!
+//! As in `kafka`, a key is left after `--max-writes-per-key` writes, not counting refused ones.
 
 use std::time::Duration;
 

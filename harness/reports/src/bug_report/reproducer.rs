@@ -1,4 +1,7 @@
 //! The test that reproduces a failure without the run's folder, and how often it is known to do so.
+//!
+//! `--tries` counts how many runs fail in the same way. The run's folder keeps them in `tries/`, without the nodes'
+//! data, and the count in `tries.json`; further tries add to it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
 //! What happened, as numbered steps in the order of time: operations, faults, new leaders, and a crash.
+//!
+//! Simulated runs have no recorded requests and answers, so their steps only name operations and values.
 
 use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::mentions::{self, Mention};

@@ -1,4 +1,8 @@
 //! Each shipped program, with its real library, against a server that lies. The manual's table has the verdicts.
+//!
+//! A lie is `valid` if the program takes the refusal as `info`, or notices that the answer is old. Cells without a
+//! verdict are not run. `rw-register` misses two lies in runs of a few hundred transactions: it shows an old snapshot
+//! only if two transactions read and replace the same value.
 
 use grudge::system::System;
 

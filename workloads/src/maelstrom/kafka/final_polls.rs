@@ -1,4 +1,7 @@
 //! The last phase of `kafka`, in which each worker reads all logs once more, and the check that they are complete.
+//!
+//! A worker polls until it reaches the ends of the logs, or gets no new offset for half of `--recovery`. If the phase
+//! ends while messages still arrive, missing ones make the run `unknown`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

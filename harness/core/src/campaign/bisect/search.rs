@@ -6,6 +6,9 @@
 //!
 //! All affected releases are taken to hit at one rate. The chance of a further miss is given by Laplace's rule of
 //! succession, with a prior that expects rare defects.
+//!
+//! Confirming the clean release takes five to ten runs for a defect that always shows, and more for a rare one. A
+//! release is skipped once its runs without a verdict outnumber its valid runs by three.
 
 use serde::Serialize;
 

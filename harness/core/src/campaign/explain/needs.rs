@@ -1,4 +1,6 @@
 //! The faults that a violation needs, found by leaving out each in turn.
+//!
+//! A run that could not be checked does not count.
 
 use std::path::Path;
 

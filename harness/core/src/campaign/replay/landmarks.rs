@@ -1,5 +1,7 @@
 //! The script of a replay by landmarks. Its faults come earlier or later than they did, so their ends are tied to the
 //! beginnings of the others: those that overlapped do so again, and those that followed each other still do.
+//!
+//! If a landmark does not occur, its fault comes a little later.
 
 use std::time::Duration;
 

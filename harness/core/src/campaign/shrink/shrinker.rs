@@ -1,4 +1,8 @@
 //! The shrinker: runs the candidates of the search in a lab, and confirms the result.
+//!
+//! On real processes, one failure lets a candidate replace the test, so the smallest may have failed by luck. Up to
+//! half of the budget is therefore kept to run it five more times. If it fails fewer than four times, larger candidates
+//! are measured, too, and the most reliable one is the result.
 
 use std::slice;
 use std::time::Duration;

@@ -12,6 +12,9 @@
 //! | `close` | `ok` once the session is closed |
 //!
 //! The manual's page `docs/clients.md` specifies the protocol.
+//!
+//! In `redis-sentinel`, the `address` of `start` is that of the sentinel. A `node` of an answer that is neither a name
+//! nor an address of a node is recorded as it is, and malformed entries of `exchanges` are ignored.
 
 pub mod defect;
 mod pool;

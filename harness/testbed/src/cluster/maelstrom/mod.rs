@@ -11,6 +11,9 @@
 //! for any system. Messages between nodes pass through the [`Router`], which applies latencies, partitions and faults,
 //! and keeps their journal by the harness's clock. Where the kernel refuses namespaces, a node is a plain process, and
 //! its port is on the [`loopback`].
+//!
+//! The journal keeps the first 400 characters of each body. A node that does not answer `init` within 10 s ends the run
+//! with exit code 255.
 
 mod loopback;
 mod message;
