@@ -20,6 +20,28 @@
 //! The design follows DetTrace (Navarro Leija et al., *Reproducible Containers*, ASPLOS 2020) in what it leaves to the
 //! kernel, and Shadow (Jansen et al., *Co-opting Linux Processes for High-Performance Network Simulation*, ATC 2022) in
 //! its network.
+//!
+//! # Rarer differences from Linux
+//!
+//! The manual's page on simulated programs has those that programs meet most. These do not end a run either:
+//!
+//! - `RWF_NOWAIT` fails with `EOPNOTSUPP`.
+//! - `/proc/net` has only the tables of TCP and UDP sockets, which `netstat`, `ss` and `lsof` read.
+//! - With `SO_PASSCRED`, `MSG_WAITALL` does not stop where the sender changes.
+//! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
+//!   that the thread has raised while blocking it.
+//! - The links in `/proc/self/ns` and the files in `/proc/self/maps` have the kernel's own numbers, which differ from
+//!   run to run.
+//! - A cycle of locks on files is no `EDEADLK`.
+//! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too.
+//! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in
+//!   a test with disk faults.
+//! - A folder has one link, and all files seem to lie on one device.
+//! - In a test with faults of disks, removing or replacing a file in the node's folder needs no permission, and inotify
+//!   reports it as a move.
+//!
+//! These end a run, since the kernel waits where the world does not see it: a `connect` or `sendto` to a Unix socket
+//! whose queue is full, and a `recvmsg` with `MSG_WAITALL` that waits on a Unix socket for credentials or descriptors.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod calls;

@@ -1,4 +1,7 @@
 //! What a run records of itself: a digest of all that its programs did, and the files on which that depends.
+//!
+//! The digest covers the simulated system calls of nodes and clients, all that they sent over the network, and the
+//! first 4 KiB of each other write. The file `digests` has two bytes of it for each call.
 
 use std::collections::BTreeMap;
 use std::fmt;

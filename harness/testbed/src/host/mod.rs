@@ -17,6 +17,9 @@
 //! ends the run as a failure of the harness.
 //!
 //! Hosts are reached by [`ssh`], which also uploads this program.
+//!
+//! An unusable host is reported within ten seconds, before the cluster starts. Before a run with partitions, the
+//! harness checks that all nodes reach each other and that a cut takes effect.
 
 #[cfg(feature = "hosts")]
 pub mod address;

@@ -1,4 +1,6 @@
 //! The run folder: `store/<test>/<UTC time>/`, with `latest` beside it.
+//!
+//! That link is followed even if copying the store has turned it into a file that holds the run's name.
 
 pub mod bundled;
 pub mod compression;

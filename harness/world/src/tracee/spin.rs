@@ -4,6 +4,9 @@
 //! memory that it changes go through the same values again, only another thread can end its loop. It is then left at one
 //! fixed point of that cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if
 //! nothing had happened.
+//!
+//! That does not work if the loop counts its rounds, saves the processor's flags or is too long, or if the thread
+//! ignores SIGTRAP or has SIGTRAP or SIGCONT pending.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 

@@ -2,6 +2,9 @@
 //!
 //! A program that never syncs its files must not hide that it also loses data by a mere kill, nor one that loses its
 //! latest writes that it loses old ones, too. All of these have the same finding.
+//!
+//! So a later run that lacks a circumstance of the first is kept, too: a power loss, a disk fault, a change of leader,
+//! or a crash within 2 s of a successful operation. The run with the fewest is shrunk.
 
 use std::collections::BTreeSet;
 use std::fmt;

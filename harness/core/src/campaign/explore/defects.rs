@@ -3,6 +3,10 @@
 //! One defect shows in many ways: each workload has its own checks. A discovery is counted to an earlier defect if its
 //! run also has that defect's symptom, or if that defect's faults alone cause it. Every discovery keeps its own run all
 //! the same, so a second defect that the same faults expose is not lost.
+//!
+//! The small test of state machines keeps a fault only if none of 60 seeds fails without it. That of real processes
+//! repeats the needed faults of the failing episode, with a seed that has failed. If a simulated run cannot be shrunk
+//! in time, its small test is the original one up to its violation.
 
 use std::path::Path;
 use std::time::Duration;

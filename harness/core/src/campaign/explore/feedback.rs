@@ -6,6 +6,8 @@
 //! Sen, "FairFuzz", 2018.
 //!
 //! None of this is kept in the corpus, since the code changes from one night to the next.
+//!
+//! Leads get up to a quarter of all runs.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;

@@ -1,4 +1,7 @@
 //! The functions of the nodes' programs that the runs of a search have entered, and those that none has.
+//!
+//! They are found by breakpoints, which do not see the tools of a start script, stripped programs of `gcc -static`, or
+//! programs started through `ld.so`. A run that fails is repeated without breakpoints, and only that run counts.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

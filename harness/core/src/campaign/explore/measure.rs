@@ -1,4 +1,7 @@
 //! Measures a system before the search: a healthy run, an election, and the restart of a node.
+//!
+//! The search is inconclusive if a system with a leader elects nobody while that is cut off for 40 s. If the run had
+//! only 5 s, enough failovers in later runs make up for it.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,8 @@
 //! The search itself: draws tests, runs them, and learns from each.
+//!
+//! Without `--jobs`, simulations run one to a core and at most 32 at a time, and real clusters up to twelve to a core.
+//! The corpus is saved every minute and with each finding. Of the inconclusive runs, the first for each of up to eight
+//! reasons is kept.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,6 +2,13 @@
 //!
 //! A search of programs has time for only a few hundred faults, so it cannot leave to chance that each call on files and
 //! each type of messages gets one.
+//!
+//! Every second test is for crash points until each was tried or put off, and every eighth after that. These tests have
+//! at least 70 operations a second unless the user gives a rate. Half use the workload `set` if the search has it,
+//! since no later write hides a loss there.
+//!
+//! Names of files count as one if they differ only in a number or a UUID. So do random names that begin with `tmp` or
+//! `.tmp`, and most like `state.XXXXXX`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

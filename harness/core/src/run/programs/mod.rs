@@ -12,6 +12,10 @@
 //! fixed [`environment`], since every byte of either can change what programs do.
 //!
 //! The caller needs no sandbox, so any number of runs can be made from the threads of one process.
+//!
+//! While a node leads, the nodes are asked for the leader only once a second, except around a step that waits for a
+//! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
+//! holds its call while other threads run for 3 ms.
 
 mod environment;
 mod handicaps;

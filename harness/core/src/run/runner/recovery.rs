@@ -1,5 +1,8 @@
 //! The length of the recovery phase. It lasts as long as workers make progress, so that a slow system is not taken for
 //! a dead one, and has a limit, so that every run ends.
+//!
+//! The workers of each node share the final reads, and a slow node gets fewer. If progress stalls, the workers that are
+//! done close their connections, in case the server admits only a few.
 
 use std::time::Duration;
 

@@ -19,6 +19,13 @@
 //!
 //! The network between clients and nodes is not simulated: connections take time, but lose nothing and are never cut.
 //! Receipts are not measured: the simulator applies each fault exactly.
+//!
+//! # Details of state machines
+//!
+//! A message of a client takes 0.1 to 2 ms each way, in order. A node's wall clock is read at its start, and by `zab`
+//! at each tick. One crash in four also interrupts the next opening of the log or a change of its segments. A node that
+//! is 2 ms behind queues its inputs. With one seed in 16, the idle nodes of `raft`, `zab` and `multi-paxos` must keep
+//! their roles for 3 s at some time.
 
 mod digest;
 mod inject;

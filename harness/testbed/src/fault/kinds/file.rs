@@ -1,4 +1,6 @@
 //! Damage to files that match a pattern, on nodes that are up or down. The disk layer makes it.
+//!
+//! A random offset prefers bytes that are not zero.
 
 use std::fmt;
 

@@ -1,6 +1,9 @@
 //! Stalls: one call of a node on one of its files is held, while its other threads go on.
 //!
 //! It is the call at which a trigger has just fired, or else the node's next fsync or write.
+//!
+//! On real processes the kernel keeps its lock meanwhile, and only SIGKILL ends the process. A kill ends the call, but
+//! the node can be stalled again only when the fault has ended.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! Each thread is stopped by a process of its own ([`grudge_linux::thread_stopper`]), whose end resumes it. The thread
 //! is drawn from those that have used the CPU lately, so that it is missed.
+//!
+//! In a simulation of programs it is the next thread that reaches a lock, an fsync or a send, as the seed decides, or
+//! any call if none does within half a second.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

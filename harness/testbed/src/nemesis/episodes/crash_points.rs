@@ -4,6 +4,13 @@
 //! Created Equal", 2014. In a cluster, the other nodes mostly repair what that node has lost, unless its copy is the only
 //! one in the next quorum. A call that fails can do harm that only a later crash shows: Rebello et al., "Can Applications
 //! Recover from fsync Failures?", 2020.
+//!
+//! So a node can be made to decide the quorum: a minority is down before the crash, and afterwards only that minority
+//! and the crashed node come back for a while. At a frequent call, a node is also crashed while it catches up. Some
+//! attempts first hold the call for up to 300 ms, so that the node's other threads get ahead.
+//!
+//! After a full disk or a failed fsync, all nodes crash a little later. A frequent call is also made to fail at the
+//! followers, and to keep failing until that crash.
 
 use std::fmt;
 use std::time::Duration;

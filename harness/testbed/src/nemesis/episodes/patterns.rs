@@ -1,4 +1,6 @@
 //! The patterns of episodes. A new one is a function, and a line in [`PATTERNS`].
+//!
+//! Three in ten episodes add slow disks or links, to widen the windows between the steps of a protocol.
 
 use std::time::Duration;
 

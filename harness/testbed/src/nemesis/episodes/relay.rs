@@ -2,6 +2,8 @@
 //!
 //! The node that was away comes back when the next one leaves, so a quorum is always about to form. The cluster goes
 //! through many elections and synchronisations in a short time, and finishes few of them.
+//!
+//! Four or more nodes may also be split into halves.
 
 use std::time::Duration;
 

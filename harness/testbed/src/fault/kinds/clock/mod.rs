@@ -3,6 +3,12 @@
 //! Only processes see a wrong clock, never the machine: [`grudge_linux::clock`] changes it where programs read it, in
 //! the vDSO. At the end the wall clock jumps back to real time. A monotonic clock that was behind leaps forward; one
 //! that was ahead runs at half speed until real time has caught up, and the receipt of the end waits for that.
+//!
+//! Other faults go on meanwhile, but one that changes the same monotonic clock begins only afterwards.
+//!
+//! Timers with an absolute time (`timerfd_settime`, `timer_settime`), `mq_timedreceive` and mutexes with priority
+//! inheritance follow neither clock. A program that begins during the fault where its calls cannot be intercepted has a
+//! wrong monotonic clock only from the moment at which it is found.
 
 mod changed;
 mod healing;

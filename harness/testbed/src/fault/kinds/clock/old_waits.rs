@@ -4,6 +4,9 @@
 //! just before, and begin its wait later. Nothing distinguishes that from a new wait that is longer by the lead of the
 //! clock. So it is assumed only of the first wait of a thread, if the lead was long, and if by the wrong clock the wait
 //! would have ended at about the moment of the correction.
+//!
+//! As a side effect, a thread's first wait after the fault may end early if its length is within 5 s of the clock's
+//! error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

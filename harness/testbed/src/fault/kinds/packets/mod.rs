@@ -2,6 +2,10 @@
 //!
 //! The links are treated by a [switch](grudge_linux::net::switch) of the harness. Numbered bursts over every link prove
 //! that the packets of the affected links are treated as asked, and all others not at all.
+//!
+//! A fault hits all traffic that a partition would cut. Where two meet on a link, their delays add up, each has its
+//! chance at every packet, and the lower rate counts. The senders on affected links stop offloading segmentation
+//! meanwhile.
 
 mod assessment;
 mod measurement;

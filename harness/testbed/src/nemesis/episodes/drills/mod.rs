@@ -1,5 +1,15 @@
 //! Drills: scripts of plain situations that every cluster meets sooner or later. There are few of them, but a search of
 //! slow programs may end before it has drawn them by chance.
+//!
+//! - Outages of the leader: it restarts before it is missed. Then it is cut off, its followers are paused, it is
+//!   paused, and its disk stalls, each for longer than an election and the `ttl`. The default timeout is up to a third
+//!   of `--recovery` here, so that clients see what a node answers when it is back. This drill runs once; the four
+//!   below recur.
+//! - Outages of services: each node of an application without a leader is paused for longer than the `ttl`. Then its
+//!   answers are lost for a second, and its connections break.
+//! - Idle crashes: the clients are cut off for 2 s more than the `ttl`, and then all nodes crash.
+//! - Succession: among five nodes, the leader is replaced twice while another node is down.
+//! - Hard start: a node restarts while its reads fail, and another while its disk is full. Later all nodes restart.
 
 mod hard_start;
 mod idle_crashes;
