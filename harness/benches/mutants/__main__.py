@@ -6,7 +6,10 @@
     mutants search    searches for each of the others, and prints a table in Markdown
 
 The search may be tuned on one half of the mutants. The other half, `search --unseen`, is only for the figure that is
-published, and its table names no mutant.
+published, and its table names no mutant. A search without any mutant is the control, and must find nothing.
+
+`sites.py` says how mutants are made, and `labels.py` which of them count. A mutant whose code is rewritten drops out;
+`draw` and `screen` add others. `--checkout DIR --folder DIR` measures another commit, back to 545e83f.
 """
 
 from __future__ import annotations

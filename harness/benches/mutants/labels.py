@@ -2,6 +2,10 @@
 
 A language model has read each mutant in its code, and has given it one of the first three labels. It has seen no search
 and no workload. The last two labels come from `mutants build` and `mutants screen`.
+
+Of the first 600 mutants, 225 are harmful, 165 obvious, 179 harmless, 27 out of scope, and 4 do not compile. The runs
+without faults had each workload but `etcd-api` and `zookeeper-api` for 10 s; for a front end, up to eight workloads
+for 5 s.
 """
 
 from __future__ import annotations

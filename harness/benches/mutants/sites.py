@@ -1,5 +1,16 @@
 """Finds the places where one small change can be made to the replicas, and writes all changes behind a switch.
 
+The protocols, the stores, the log and the front ends have about 3,100 possible changes of these kinds:
+
+- a condition, or one operand of `&&` or `||`, is always true or always false;
+- a comparison gives the other result for equal values;
+- a statement is left out;
+- `+ 1` or `- 1` is left out;
+- `min` or `max` always returns the same operand.
+
+The id of a mutant is a hash of its function and its code, and decides both the order of drawing and its half. The
+switch exists only in a copy of the checkout, and in no release.
+
 Putting all mutants into one program is the method of Untch, Offutt and Harrold, "Mutation Analysis Using Mutant
 Schemata", 1993.
 """

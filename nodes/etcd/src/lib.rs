@@ -3,6 +3,30 @@
 //! `etcdctl` and other clients get the same answers, error texts and codes as from etcd 3.4: over gRPC ([`services`]),
 //! and as JSON over HTTP/1.1 on the same port ([`http`]). A write is one request to the replica, without retries.
 //!
+//! # Details
+//!
+//! - Host names in `--peer` are resolved again for each connection. `--advertise-client` defaults to `--client`, with
+//!   `0.0.0.0` replaced by the host of the node's own `--peer`.
+//! - A call with the metadata `hasleader` is refused without a leader, and a stream with it ends 1.5 s after the leader
+//!   is lost.
+//! - Lock and Election share their queues with `etcdctl lock`, `etcdctl elect` and the Go client. A waiter whose lease
+//!   ends gets an error.
+//! - `defrag` frees compacted revisions, and replaces the log by a snapshot.
+//! - The JSON gateway is below `/v3/` and `/v3beta/`. The metrics are etcd's for roles, proposals and the store.
+//! - The first leader chooses the cluster id. A node of an earlier release, and a cluster that such a release has
+//!   founded, derive it from `--cluster`.
+//! - The ids of the first members, the *founders*, are their node numbers; an added member gets a new id. It begins as
+//!   a learner, so one that never starts cannot cost the cluster its majority. `MemberSetVoters` changes one voter at a
+//!   time. A leader that is removed transfers its leadership first.
+//! - A peer that has been down since before a founder's first start has not heard of its directory, and cannot refuse
+//!   that founder after it has lost its disk.
+//! - A backup has the keys, their history and the leases. `--restore` is ignored at later starts, and founders that
+//!   begin with different files refuse each other. After a backup of `raft`, the terms and the indexes of the log go on
+//!   from those of the old cluster.
+//!
+//! `make test-long` runs the tests of python-etcd3, and compares some 200 calls and 55 commands of `etcdctl` with
+//! etcd's answers.
+//!
 //! # Not supported
 //!
 //! Users and roles, TLS, and the v2 API.

@@ -4,6 +4,26 @@
 //! A `round` is the life of one tree. It decides when its sessions, each in a `seat`, connect, fall silent and end.
 //! `draw` chooses their requests, and aims them by a `belief` about the tree and by the `watches` of a session. These
 //! two may be wrong without harm, since the checker reads only the history.
+//!
+//! # Requests, and what is compared
+//!
+//! - Writes: `create`, `create2`, `create-container`, `create-ttl`, `delete`, `set-data`, `set-acl`, `multi`. Compared:
+//!   sequential names, the error for each mistake, each part of a `multi`, and its rollback.
+//! - Reads: `exists`, `get-data`, `get-children`, `get-children2`, `get-acl`, `get-all-children-number`,
+//!   `get-ephemerals`, `multi-read`, `sync`. Compared: data, names, ACLs and permissions, and every field of a stat;
+//!   timestamps are only checked for staying the same.
+//! - Watches: those of reads, `add-watch`, `check-watches`, `remove-watches`, `set-watches`, `set-watches2`. Compared:
+//!   each event comes once, in order, and before the reply that shows its change; no other comes.
+//! - Sessions: `open-session`, `resume-session`, `close-session`, `ping`, `add-auth`, `who-am-i`. Compared: the
+//!   password; an end deletes exactly the session's znodes; no expiry before the timeout, until the first fault.
+//! - Outside the tree: `get-data` of `/` and of the znodes in `/zookeeper`, and writes there that must fail. Compared:
+//!   the error, and what never changes. Only `/` has to exist.
+//! - Order: `pipeline`: several requests without waiting. Compared: replies and effects are in order, and no zxid goes
+//!   back.
+//!
+//! Some sessions stay silent until about their timeout. They ask for timeouts of 1 to 10 s, whatever `--ttl` says.
+//! Connecting and pings do not count for `--rate`. In simulation, too, the requests pass through the decoder and
+//! encoder of `zab`.
 
 mod belief;
 mod draw;

@@ -3,6 +3,9 @@
 //! Revisions order all changes, so no search is needed. The [`replay`] finds out what has made each revision, and
 //! each answer is then compared with the model at the revision in its header. Leases and compactions have no
 //! revisions; what answers say of them has to agree with the order of real time.
+//!
+//! Clients compact only revisions that a watch of all keys has shown. If the system itself compacts one earlier, the
+//! model restarts at the next read of all keys, and the verdict is at best `unknown`.
 
 mod call;
 mod compaction;

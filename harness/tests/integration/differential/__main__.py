@@ -4,6 +4,13 @@
 
 Each module `NAME_api` draws requests, and has a `Server` that performs them through a stock client. A request names
 revisions, versions and sessions only relatively, so it keeps a meaning when others are left out.
+
+The requests are valid and invalid, and go to one node of each server. In each round, both are backed up, killed and
+restored. `make test` sends 1,000 requests, and `make test-long` 100,000:
+
+    etcd       ranges, puts, deletions, transactions, compactions, leases, watches
+    zookeeper  reads, writes, `multi`, ACLs, watches, ends of sessions
+    consul     keys, locks, transactions, sessions, the catalogue, health
 """
 
 import argparse

@@ -1,4 +1,7 @@
 //! Decides by size when a log is replaced by a snapshot.
+//!
+//! Without `--snapshot-after`, a node takes a snapshot when its log uses a sixth as much memory as its state, and at
+//! least 8 MiB; in `zab`, 16 MiB.
 
 /// Approximate size in bytes of an entry's metadata in a record.
 const ENTRY_OVERHEAD: usize = 24;

@@ -3,6 +3,8 @@
 //! A *learner* is told every decision, or [asks for it](super::survey), and logs it. It has no vote and counts in no
 //! quorum, so adding learners adds copies without slowing a ballot, and any number of them may be dead. It proposes
 //! for its clients as other nodes do.
+//!
+//! Peers with another setting `learners` are refused, and so is a data directory that was written with another one.
 
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::service::ServiceConfig;

@@ -15,7 +15,8 @@
 //! then two members exchange their whole views, which joins the sides of a healed partition.
 //!
 //! A node *joins* or *leaves* by raising its incarnation, and sending its view to a few others. One that has left
-//! probes nobody, and is neither probed nor suspected. The group begins with the first `founders` of the nodes.
+//! probes nobody, and is neither probed nor suspected. It stays outside after a restart. The group begins with the
+//! first `founders` of the nodes.
 //!
 //! # Left out
 //!

@@ -2,6 +2,11 @@
 //!
 //! A walk over many keys is an `async` function that charges a [`Meter`], and is suspended when its allowance is used
 //! up. No thread or timer is involved: the replica resumes it at each tick, in simulation as in a process.
+//!
+//! A request is large if its ranges or its lease have more than 500 keys. A smaller `--snapshot-piece` makes the pieces
+//! smaller, too. Only its client waits for a large read, or for the conditions of a large transaction. A large deletion
+//! or revocation takes effect at once; watches of its keys, snapshots and backups wait until the tombstones are
+//! written. The first write to a key after a snapshot copies the list of its versions in one piece.
 
 use std::borrow::Borrow;
 use std::fmt;

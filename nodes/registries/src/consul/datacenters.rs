@@ -1,4 +1,10 @@
 //! The division of the nodes into datacentres, each of which has a log of its own.
+//!
+//! Each has its own keys, sessions and catalogue. Without the setting `datacenters`, there is only `dc1`. Peers with
+//! another setting are refused, and so is a data directory that was written with another one.
+//!
+//! A request for another datacentre is forwarded to a node there that gossip finds alive. If there is none, the status
+//! is 503. If that node dies, a blocking query gets 504 at the end of its wait.
 
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::service::ServiceConfig;

@@ -23,6 +23,12 @@
 //! Each of several [`datacenters`] has a log of its own. Gossip spans all of them, and tells a node where it can
 //! forward a request for another one. The first keeps the [`authority`] and the [`intentions`] for all.
 //!
+//! # Limits
+//!
+//! `docs/consul.md` lists them. A body, a transaction or a read that is too large gets 413, and has no effect. A key, a
+//! filter, or a list of parameters or checks that is too long gets 400. A response that is too large to be forwarded
+//! becomes 502. The state is limited because a snapshot is stored as one record.
+//!
 //! # Left out
 //!
 //! Client agents, ACLs, proxies and gateways, configuration entries, prepared queries, the rotation of the root

@@ -1,4 +1,22 @@
 //! Eureka's REST operations, below `/eureka` or `/eureka/v2`. Responses are XML unless the client accepts JSON.
+//!
+//! A registration is JSON, or XML if its `Content-Type` says so. A response is compressed if `Accept-Encoding` allows
+//! gzip.
+//!
+//! - `POST /apps/APP` registers: 204.
+//! - `PUT /apps/APP/ID` renews: 200, or 404 if the client has to register again.
+//! - `DELETE /apps/APP/ID` cancels.
+//! - `PUT` and `DELETE /apps/APP/ID/status` override the status, and `PUT /apps/APP/ID/metadata` edits the metadata.
+//! - `GET /apps`, `/apps/APP`, `/apps/APP/ID`, `/instances/ID`, `/vips/NAME`, `/svips/NAME` fetch.
+//! - `GET /apps/delta` fetches the changes of the last three to four minutes.
+//!
+//! The limits, each with the status of a request that breaks it:
+//!
+//! - 1 MiB per instance, both as JSON and as XML: 413.
+//! - 128 MiB for all instances, including the removed ones that the delta lists: 503.
+//! - ports and `countryId` must be integers, and other fields must have the types that clients expect: 400.
+//! - XML has at most 16 levels, 64 attributes per element, and no document type: 400.
+//! - there are no remote `regions`: 400.
 
 use std::collections::BTreeMap;
 

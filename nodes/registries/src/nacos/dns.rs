@@ -5,6 +5,14 @@
 //! | `SERVICE` | in the default group and namespace |
 //! | `SERVICE.GROUP.NAMESPACE.nacos` | in any; `-` may stand for `_` in the group |
 //! | `HEX.addr.nacos` | none: it is the target of an SRV record, and has this address |
+//!
+//! An answer lists the instances that are healthy, enabled and have a weight above 0:
+//!
+//! - `A`, `AAAA`: their addresses, in random order; a CNAME if all have host names.
+//! - `SRV`: their ports, and their weights times 100, scaled down if the greatest would exceed 65,535.
+//! - `TXT`: their metadata, as `key=value`.
+//!
+//! Names are case-insensitive. A service without instances gets `NXDOMAIN`.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -20,6 +20,25 @@
 //! The gRPC API of Nacos 2, pushes over UDP, users, the history of a configuration and its releases to some clients,
 //! and the protection threshold. Nacos serves configuration from each node's cache, and has its own failure detector
 //! where this has [SWIM](grudge_nodes_protocols::swim).
+//!
+//! # Paths below `/nacos/v1`
+//!
+//! - `/cs/configs`: `GET`, `POST`, `DELETE` by `tenant`, `group` and `dataId`; `type`, `appName`, `desc`; `casMd5`,
+//!   with 409 if it differs; `search=accurate`.
+//! - `/cs/configs/listener`: long polls, each for up to 3,000 configurations.
+//! - `/ns/instance`, `/ns/instance/list`, `/ns/service/list`: ephemeral instances, and with `ephemeral=false`
+//!   persistent ones.
+//! - `/ns/instance/beat`: heartbeats: unhealthy after 15 s without one, removed after 30 s, unless the `preserved.*`
+//!   keys of the metadata say otherwise.
+//! - `/ns/health/instance`: sets the health of a persistent instance, as the leader's checks do. Unlike Nacos it does
+//!   so under any checker, until the next check.
+//! - `/ns/cluster`: `PUT` with `serviceName`, `clusterName`, `healthChecker`, `checkPort`, `useInstancePort4Check`,
+//!   `metadata`.
+//! - `/ns/service`: `GET`: the clusters of a service, with their checkers.
+//!
+//! `metadata` is a JSON object, or has the form `a=b,c=d`. `udpPort` is accepted because Java's client always sends it.
+//! A node that was paused, or cut off from the majority, loads the instances from another node before its peers trust
+//! it again.
 
 mod cluster_api;
 mod config_api;

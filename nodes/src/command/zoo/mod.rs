@@ -1,4 +1,13 @@
 //! A `zab` server as a process, from the options of `grudge node` or from ZooKeeper's `zoo.cfg` and `myid`.
+//!
+//! A server refuses to start if its number, `--cluster` or the first voters differ from those in its data directory,
+//! since its log would count in the wrong quorums. It exits if its leader's history began differently from its own.
+//!
+//! The members are kept in the log, and a peer is tried at its addresses from both the log and `zoo.cfg`. An observer
+//! gets only committed transactions, under load in batches of up to 8 ms.
+//!
+//! `make test-long` runs kazoo's own tests, Curator's recipes and `zkCli` against such servers, and compares their
+//! answers to about 200 fixed requests with ZooKeeper's.
 
 mod file;
 mod guards;

@@ -1,4 +1,39 @@
 //! The keys of `zoo.cfg`, as ZooKeeper's Administrator's Guide describes them.
+//!
+//! - `dataDir` (required) and `dataLogDir` (default: `dataDir`): the directories of the snapshots and of the log.
+//! - `clientPort`, `clientPortAddress` (default: none; all addresses): where clients connect.
+//! - `tickTime` (default: 3000): milliseconds of a tick.
+//! - `initLimit`, `syncLimit` (default: 10, 5): ticks in which a follower must have joined, and ticks of silence after
+//!   which it is given up.
+//! - `minSessionTimeout`, `maxSessionTimeout` (default: 2 and 20 ticks): the limits of a session's timeout, in
+//!   milliseconds.
+//! - `snapCount` (default: 100000): the most transactions between two snapshots.
+//! - `leaderServes` (default: `yes`): whether the leader of an ensemble accepts clients.
+//! - `maxClientCnxns` (default: 60): connections from each address; 0 for any number.
+//! - `globalOutstandingLimit` (default: 1000): unanswered requests, beyond which each connection waits for its own
+//!   answers.
+//! - `4lw.commands.whitelist` (default: `srvr`): the four-letter words that are answered, or `*`.
+//! - `extendedTypesEnabled` (default: `false`): whether nodes can have a time to live.
+//! - `znode.container.checkIntervalMs` (default: 500): the time between two sweeps of containers and expired nodes;
+//!   ZooKeeper's default is a minute.
+//! - `readonlymode.enabled` (default: `false`): whether a server without a leader serves reads to clients that accept
+//!   that.
+//! - `reconfigEnabled`, `standaloneEnabled` (default: `false`, `true`): whether the members can change;
+//!   `standaloneEnabled=false` lets a change leave only one voter.
+//! - `dynamicConfigFile` (default: none): a file with the lines `server.N`; it is read, and never written.
+//! - `quorumListenOnAllIPs` (default: `false`): whether the port for peers is open on all addresses.
+//! - `secureClientPort`, `secureClientPortAddress` (default: none): where clients connect with TLS.
+//! - `ssl.keyStore.location`, `ssl.trustStore.location`, each with its `.password` (default: none): the server's key
+//!   and certificate, and the certificates of clients or of their authorities, in PEM or JKS.
+//! - `ssl.enabledProtocols` or else `ssl.protocol`, `ssl.ciphersuites` (default: TLS 1.2 and 1.3, with AES-GCM or
+//!   ChaCha20): the only versions and suites that are accepted.
+//! - `ssl.clientAuth` (default: `need`): `need`, `want` or `none`: whether a client must show a certificate.
+//! - `DigestAuthenticationProvider.enabled` (default: `true`): whether clients can log in by `digest`.
+//! - `skipACL=yes` makes every client a super user.
+//!
+//! A line `server.N` may end with the client address, as in `;2181`. Host names are resolved again for each connection.
+//! Without such lines, the server is standalone, needs no `myid`, and cannot be reconfigured. A wrong value is an
+//! error. A system property is given as `-DKEY=VALUE` or `-Dzookeeper.KEY=VALUE`.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;

@@ -21,6 +21,12 @@
 //! - `service` combines them and exchanges opaque bytes with the broadcast ([`crate::zab`]).
 //!
 //! [`crate::zookeeper`] encodes and decodes the client protocol.
+//!
+//! # Large work
+//!
+//! Only its client waits for a list or a count of more than 2,000 znodes, or for `dump` or `hash`. Eight run at once.
+//! While a session with more than 500 znodes ends, writes and new sessions wait, and so do reads of missing znodes, of
+//! the session's znodes and of their ancestors.
 
 mod access;
 mod admission;

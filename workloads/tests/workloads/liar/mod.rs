@@ -1,4 +1,14 @@
 //! Every workload against a store that lies, and against an honest one. The manual shows the results.
+//!
+//! A run takes 15 s, and its store has three nodes and tells one kind of lie, in a fifth of its chances. Most workloads
+//! meet a key-value store with etcd's interface. `container`, `ttl`, `persistent-watch` and `zookeeper-api` meet
+//! znodes, `etcd-api` meets its own model, and Maelstrom's workloads meet nodes of its protocol. `members` and `churn`
+//! meet a group whose writes are the news of joins, leaves and one kill; since these are few, it lies about all of
+//! them. The silent stores of Maelstrom, znodes and groups also send one node no more writes.
+//!
+//! The test fails if a lie that is not permitted is not `invalid`, or if the honest store is not `valid`. It also fails
+//! if a counterexample lacks an event, process, node or value that its sentence names, or has a row that differs from
+//! the history. It writes the table of `docs/lies.md`.
 
 mod etcd_api;
 mod group;

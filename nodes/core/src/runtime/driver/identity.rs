@@ -3,6 +3,11 @@
 //! A log counts in quorums only for the member and the cluster for which it was written. And a member that starts on
 //! an empty directory has forgotten its votes and its entries, so its peers must not take it for the one they knew.
 //! The file `identity` has both: it is checked at the start, and against the handshake of each peer.
+//!
+//! The file has the protocol, the cluster, the node, the founders (the first members), and a mark that identifies each
+//! founder's directory. `zab` uses only the marks, and has the rest in its log. A directory that has no identity yet
+//! takes that of its next start. The file `restored` beside it has the digest of the backup with which the directory
+//! began, if any.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

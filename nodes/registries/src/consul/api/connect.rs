@@ -1,4 +1,17 @@
 //! `/v1/connect/ca` and `/v1/agent/connect/ca`: the authority's root, and the certificates of services.
+//!
+//! - `GET /connect/ca/roots`, `/agent/connect/ca/roots` returns the root certificate, which is created on first use.
+//! - `GET /agent/connect/ca/leaf/SERVICE` returns a key and a certificate for
+//!   `spiffe://DOMAIN/ns/default/dc/DC/svc/SERVICE`.
+//! - `PUT`, `GET`, `DELETE /connect/intentions/exact` sets, reads or removes the intention from `source` to
+//!   `destination`.
+//! - `POST /connect/intentions`; `PUT`, `GET`, `DELETE /connect/intentions/ID` do the same by ids.
+//! - `GET /connect/intentions`, `…/match`, `…/check` lists all, lists those that cover a name, decides about one
+//!   connection.
+//! - `POST /agent/connect/authorize` decides about the holder of a certificate that the service has verified.
+//!
+//! An intention allows or denies, and either name can be `*`. An exact destination takes precedence over an exact
+//! source. A connection that no intention covers is allowed.
 
 use std::time::Duration;
 

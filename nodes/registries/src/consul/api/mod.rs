@@ -1,4 +1,25 @@
 //! Consul's HTTP API, below `/v1`.
+//!
+//! # Paths below `/v1`
+//!
+//! - `/kv`: `cas`, `acquire`, `release`, `flags`, `recurse`, `keys`, `separator`, `raw`.
+//! - `/txn`: operations on keys. A transaction that only reads is served like any read, and stays out of the log.
+//! - `/session`: `create`, `destroy`, `renew`, `info`, `node`, `list`; times to live, checks, lock delay.
+//! - `/catalog`: `register`, `deregister`, `datacenters`, `nodes`, `node`, `services`, `service`, `connect`.
+//! - `/health`: `service`, `connect`, `checks`, `node`, `state`.
+//! - `/agent`: services, checks, maintenance, `members`, `self`.
+//! - `/connect`, `/agent/connect`: certificates and intentions.
+//! - `/status`: `leader`, `peers`.
+//!
+//! A blocking query for one service waits only for a change of that service or of its nodes. In a stale read,
+//! `X-Consul-LastContact` is the time since the node last heard from a leader.
+//!
+//! A check by `HTTP` takes `Method`, `Header` and `Body`. `DeregisterCriticalServiceAfter` is at least one minute (less
+//! is rounded up). Only a check with a `TTL` accepts status updates, whose output is cut at 4 KiB.
+//!
+//! Keys are listed, deleted and encoded in short steps. A list of more than 4,000 keys or 128 KiB delays only its
+//! client and later long lists; requests for the same list share it. Nothing waits for the deletion of a tree, but with
+//! more than 1,024 keys, all blocking queries return.
 
 mod agent;
 mod body;

@@ -1,4 +1,9 @@
 //! The catalogue as the DNS zone `consul`.
+//!
+//! A datacentre can precede `consul`, as in `web.service.west.consul`. A service without a healthy instance gets
+//! NXDOMAIN, and a name outside the zone gets REFUSED. A CNAME to a name in the same datacentre comes with that name's
+//! addresses. An answer over UDP has at most 512 bytes, or with EDNS up to 4,096; a longer one is truncated, and the
+//! client asks over TCP. `/grudge/dns` answers with or without `dns-port`.
 
 mod name;
 mod records;
