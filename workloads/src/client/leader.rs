@@ -23,40 +23,47 @@ use super::{Client, Connect, ROLE_TIMEOUT, Role, Target, transcript};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Leader {
-    /// The HTTP request that asks the node, unless a command does. In it, `{ip}` is the node's address and `{id}` its
-    /// number.
+    /// The HTTP request that asks a node for its role.
+    ///
+    /// It is a method and a path, in which `{ip}` is the node's address and `{id}` its number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<RequestLine>,
-    /// The headers of the request, besides `host` and what a form needs.
+    /// Further headers of the request.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// Its body as the fields of a form.
+    /// Form fields, instead of `body`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub form: BTreeMap<String, String>,
-    /// Its body as a text.
+    /// The request's body as text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub body: String,
-    /// The port that answers the request; the client port if absent.
+    /// The request's port (default `client-port`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The program and arguments of a command that asks the node and prints the answer. In them, `{ip}` is the node's
-    /// address and `{id}` its number.
+    /// Instead of `request`: a command that prints the answer.
+    ///
+    /// It runs on this machine. `{ip}` is the node's address and `{id}` its number:
+    /// `["kvctl", "--host", "{ip}", "role"]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
-    /// The place of the answer in the output, as a JSON pointer; all of it if absent.
+    /// A JSON pointer to what is compared (default: the whole answer).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub pointer: String,
-    /// Set if the answer is the status code of the response instead of its body.
+    /// `true` compares the status code instead of the body.
+    ///
+    /// An example is `is = 200` with `follows = 503`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_status: bool,
-    /// The answer of a leader: a value of JSON, or the same as a text, in which `{ip}` is the node's address and
-    /// `{id}` its number.
+    /// The answer of a leader. Required.
+    ///
+    /// It is a value of JSON, or the same as a text, in which `{ip}` is the node's address and `{id}` its number.
     pub is: Value,
-    /// The answer of a node that follows a leader; any other answer means that it does not serve. If absent, every
-    /// other node that answers follows.
+    /// The answer of a follower (default: any other). A node with neither answer does not serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<Value>,
-    /// The timeout of the request, if it is not the default.
+    /// How long the answer may take (default `"500ms"`, at most 30 s).
+    ///
+    /// Faults of the leader wait for the answer.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub timeout: Option<Duration>,

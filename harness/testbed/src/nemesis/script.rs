@@ -32,31 +32,35 @@ const DEFAULT_TRIGGER_TIMEOUT: Duration = Duration::from_secs(10);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Step {
-    /// Its trigger; a second after the end of all previous steps if absent.
+    /// The trigger that begins the fault (default `{ calm = "1s" }`).
     #[serde(default)]
     pub when: Trigger,
-    /// Sets its trigger only when all steps before it have been over for so long.
+    /// Arms a trigger that fires at a node only once all earlier faults have been over for this long.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub gap: Option<Duration>,
-    /// Time limit for a trigger that may never fire, after which the step is given up; 10 s if absent.
+    /// How long to wait for any trigger but `at`, `previous` and `calm` (default: 10 s, plus a share of `overtime`).
+    ///
+    /// After that time the step is skipped. A limit that is written here is exact.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub within: Option<Duration>,
-    /// Injects the fault after the time limit even if the leader change or the operation did not happen, and lets it
-    /// end without its `until`.
+    /// `true` injects the fault even if `leader` or `acknowledged` has not fired in time, and lets `hold` end it if
+    /// `until` has not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub anyway: bool,
-    /// The fault.
+    /// The fault, with its targets and parameters. Required.
     pub fault: Fault,
-    /// Duration of the fault; until the end of the run if absent.
+    /// How long the fault lasts (default: to the end of the run).
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub hold: Option<Duration>,
-    /// A trigger that ends the fault, counted from its beginning. `hold` is then the time limit for it.
+    /// A trigger, other than `calm` and `previous`, that ends the fault. It counts from the fault's beginning, and
+    /// `hold` becomes its time limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Trigger>,
-    /// Repeats this step, or the last steps up to this one.
+    /// How often the step is taken in all (default 1). `{ times = 3, steps = 2 }` includes the step before. Not with
+    /// `at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<Repeat>,
 }
@@ -109,55 +113,88 @@ pub enum Trigger {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 struct Written {
+    /// Fires at this time of the run, whatever earlier steps do: `"3s"`.
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     at: Option<Duration>,
+    /// Fires this long after the previous fault began, or for the first step after the run began.
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     previous: Option<Duration>,
+    /// Fires this long after all earlier faults have ended.
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     calm: Option<Duration>,
+    /// Only in `until`: 1 fires when the next step has begun or was skipped, 2 at the step after that.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<u64>,
+    /// Fires after this many changes of leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<u64>,
+    /// Fires after this many successful operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledged: Option<u64>,
+    /// Fires when a node reaches this failpoint. Not on hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<Failpoint>>"))]
     point: Option<Failpoint>,
+    /// Fires when a node logs a line with this text. Not for state machines.
+    ///
+    /// The log has the node's standard output and error.
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
+    /// Fires when a node says that it has become `"leader"`, `"follower"` or `"looking"` (it knows no leader).
     #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<ObservedRole>,
+    /// `"peer"` fires at a new TCP connection between nodes, by IPv4. Not for state machines or on hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     connection: Option<ConnectionKind>,
+    /// Fires when a state machine has sent a message of this kind: `"Vote"`.
+    ///
+    /// A search lists the kinds of messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     sent: Option<String>,
+    /// Fires when a state machine has handled a message of this kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     received: Option<String>,
+    /// Fires at the node to which a client sends this operation: `"write"`.
+    ///
+    /// On real processes, the fault follows a few milliseconds later. So it does with `ok`, `fail` and `info`.
     #[serde(skip_serializing_if = "Option::is_none")]
     invoke: Option<String>,
+    /// Fires when this operation ends as `ok`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ok: Option<String>,
+    /// Fires when this operation ends as `fail`.
     #[serde(skip_serializing_if = "Option::is_none")]
     fail: Option<String>,
+    /// Fires when this operation ends as `info`.
     #[serde(skip_serializing_if = "Option::is_none")]
     info: Option<String>,
+    /// Fires just before a node's `"fsync"`, `"rename"`, `"create"`, `"truncate"`, `"unlink"` or `"write"`.
+    ///
+    /// The calling thread waits until the fault is in force, and the node's other threads go on.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Words<FileCall>>"))]
     before: Option<FileCall>,
+    /// Fires just after such a call on a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Words<FileCall>>"))]
     after: Option<FileCall>,
+    /// The pattern of the files for `before` or `after` (default: any).
+    ///
+    /// It is a shell glob. `{number}` in it covers a counter, a hexadecimal id, one group of a UUID, what follows `tmp`
+    /// in a random name, and most suffixes of `mkstemp`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     file: Option<FilePattern>,
+    /// The only node at which the trigger can fire: `"n2"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<String>,
+    /// The occurrence at which a trigger at a node fires (default 1).
     #[serde(skip_serializing_if = "Option::is_none")]
     nth: Option<u64>,
+    /// A further wait after `leader`, `acknowledged` or `next`.
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     then: Option<Duration>,

@@ -1,4 +1,6 @@
 //! A row of the museum: a folder with `row.toml` and `test.toml`.
+//!
+//! Grudge's own rows without a public report have an unfiled `report.md` there, too.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -49,7 +49,8 @@ const MAX_DURATION: SignedDuration = SignedDuration::from_hours(24 * 30);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct TestSpec {
-    /// The system under test.
+    /// A built-in system or a path relative to this file, optionally with `@VERSION`, or a table with a system's keys.
+    /// Required.
     pub system: SystemRef,
     /// The release to which the fault `upgrade` moves nodes; the system's `[upgrade]` if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,7 +61,7 @@ pub struct TestSpec {
     /// Findings that are reported, but do not decide the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<Finding>,
-    /// The workload's name; a file may leave it to the system.
+    /// The workload (default: the system's).
     #[serde(default = "SystemRef::common_workload")]
     pub workload: String,
     /// The level that transactions ask for; serializable if absent.
@@ -104,7 +105,9 @@ pub struct TestSpec {
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
     pub lull: Option<SignedDuration>,
-    /// Faults from which the nemesis draws: kinds, or single forms as `kill:leader`; empty for a run without faults.
+    /// The random faults, as in `--faults` but without `usual`, `all` and `none`: `["kill:leader", "pause"]`.
+    ///
+    /// Without them or a script, the run has no faults.
     #[serde(default)]
     pub faults: Vec<FaultSelector>,
     /// The duration of a random fault; 2 to 5 s if absent.
@@ -132,7 +135,7 @@ pub struct TestSpec {
     /// Operations per second over all workers; unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<f64>,
-    /// Seed of all random choices.
+    /// The seed of all random choices, 0 to 2⁶³ − 1 (default: random).
     #[serde(default = "fresh_seed")]
     pub seed: u64,
     /// Duration of the main phase.
@@ -166,7 +169,7 @@ pub struct TestSpec {
     /// Successful operations without which the verdict is `unknown`.
     #[serde(default, skip_serializing_if = "Require::is_usual")]
     pub require: Require,
-    /// Steps for the nemesis, in place of random faults.
+    /// The steps of a script, instead of `faults`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub script: Vec<Step>,
 }

@@ -1,5 +1,8 @@
 //! The requests and answers of a run in the system's own terms: `exchanges.jsonl` has those of each operation, and
 //! `errors.json` one example of each kind of error.
+//!
+//! Answers that differ in more than numbers are different kinds. Requests in the background, such as the renewals of a
+//! lease, belong to no operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

@@ -20,27 +20,29 @@ pub const OTHER_IP: &str = "{other-ip}";
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SystemAction {
-    /// Performs it.
+    /// The call that performs the action. Required.
     pub run: NodeCall,
-    /// Succeeds once it has had its effect.
+    /// A call that succeeds once `run` has taken effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<NodeCall>,
-    /// Takes it back at the end of the fault.
+    /// The call that ends the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<NodeCall>,
-    /// Succeeds once that has had its effect.
+    /// A call that succeeds once `undo` has taken effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check_undone: Option<NodeCall>,
-    /// Set if random faults perform it on the leader.
+    /// `true` if `--faults action` should choose the leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_leader: bool,
-    /// Set if the node may exit because of it, as at a failpoint. It is started again at the end of the fault.
+    /// `true` if the action may end the node, which is then restarted when the fault ends.
+    ///
+    /// That happens if the action arms a failpoint of the system's own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_exit: bool,
-    /// Set if the node is killed and loses its disk after `check`, and starts afresh after `undo`.
+    /// `true` if the node is killed and loses its disk after `check`, and starts afresh after `undo`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_node: bool,
-    /// Additional arguments of a node that starts afresh.
+    /// Further arguments of a node that starts afresh.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub joining: Vec<String>,
 }

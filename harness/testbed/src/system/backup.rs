@@ -9,15 +9,18 @@ use super::{NodeCall, NodeContext, System};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct BackupProcedure {
-    /// Succeeds at a leader once `save` would find all acknowledged writes there, as after a linearizable read.
+    /// A call that succeeds once the leader has applied all writes, such as a linearizable read.
+    ///
+    /// It is made before the other nodes are killed. A new leader may not have applied all writes yet, and `save` would
+    /// miss them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<NodeCall>,
-    /// Writes the backup at the last leader, while all other nodes are down.
+    /// The call that writes the backup at the last leader, while all other nodes are down. Required.
     pub save: NodeCall,
-    /// Runs on each node before its start, when it has an empty disk and the backup.
+    /// A call on each node after `init` and before its start, when it has only the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<NodeCall>,
-    /// Additional arguments of a restored node.
+    /// Further arguments of a restored node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<String>,
 }

@@ -128,195 +128,259 @@ const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(30);
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct System {
-    /// Its name on the command line.
+    /// The system's name, of letters, digits, `-`, `_` and `.`.
+    ///
+    /// It also names the folder of the system's runs.
     #[serde(deserialize_with = "name")]
     pub name: String,
-    /// A description in one line.
+    /// One line for `grudge list`.
     #[serde(default)]
     pub about: String,
-    /// The client protocol, if grudge has a client for it.
+    /// A protocol for which Grudge has a client.
+    ///
+    /// `registers-rw` is `registers` without compare-and-set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<Protocol>>"))]
     pub protocol: Option<Protocol>,
-    /// HTTP requests that read and write its registers, if it has an HTTP interface.
+    /// Instead of `protocol`: HTTP requests that read and write a register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Imported<HttpBinding>>"))]
     pub http: Option<HttpBinding>,
-    /// The network and the load of nodes that speak Maelstrom's protocol.
+    /// The network and the load for `protocol = "maelstrom"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maelstrom: Option<MaelstromOptions>,
-    /// The command line of its own client program, if it has one.
+    /// The command of a client program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client: Vec<String>,
-    /// A file of Python with the plan of a test, in place of `client` and `workload`.
+    /// The file of a test in Python, which sets `client` and `workload`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub python: Option<String>,
-    /// The workloads that this program supports; if absent, all.
+    /// The workloads that the client program supports, each with its variants (default all).
+    ///
+    /// An entry includes the workloads with the same operations: `register` includes its variants, `set` includes
+    /// `set-eventual`, `queue` includes `queue-at-least-once`, and `rw-register` includes `lost-update`, `write-skew`
+    /// and `long-fork`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
-    /// The workload of a test that names none; `register` if absent.
+    /// The workload of a test that names none (default `"register"`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<String>,
-    /// The level that transactions ask for if the test names none; serializable if absent.
+    /// The level that transactions ask for, unless the test names one (default `"serializable"`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
     pub isolation: Option<SqlIsolation>,
-    /// The level that they have to satisfy then; the one that their isolation promises if absent.
+    /// The level that transactions are then checked against (default: what `isolation` implies).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
     pub consistency: Option<Isolation>,
-    /// The writes among which it promises unique and ordered versions, if its protocol does not say so.
+    /// Whether versions are unique and ordered among all writes (`"global"`, the default for etcd and ZooKeeper) or
+    /// `"per-key"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Words<VersionScope>>"))]
     pub versions: Option<VersionScope>,
-    /// The levels of consistency that it promises, which the atlas shows.
+    /// The consistency of reads, for the atlas: `{ reads = ["strong"], local-reads = ["eventual"] }`. Other levels are
+    /// `sequential`, `session` and `monotonic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promises: Option<Promises>,
-    /// The kinds of faults under which it keeps its promises, which are all that a search injects; all if absent.
+    /// The kinds of faults under which the system keeps its promises (default all). A search injects only these.
+    ///
+    /// A wrong name is only a warning when the file is read, but a search that needs the key is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerates: Option<Vec<String>>,
-    /// The workloads of optional features that it has. A search uses no other such workload.
+    /// Optional workloads that a search should also use: `container`, `ttl`, `persistent-watch`, `reconfig`.
+    ///
+    /// A wrong name is only a warning when the file is read, but a search that needs the key is refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extensions: Vec<String>,
-    /// The request or command that asks a node whether it is the leader, if its protocol cannot.
+    /// How to ask a node whether it leads.
+    ///
+    /// It is needed only if the `protocol` has no way to ask. Without either, faults of the leader are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Imported<Leader>>"))]
     pub leader: Option<Leader>,
-    /// The account of clients.
+    /// The clients' account for PostgreSQL, MySQL, Redis or HTTP basic authentication.
+    ///
+    /// It is never recorded in a run's requests. A password that is written out becomes `{env:GRUDGE_PASSWORD}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Imported<Login>>"))]
     pub login: Option<Login>,
-    /// The certificates of clients, if their connections are encrypted.
+    /// The clients' certificates, for any protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::Imported<Tls>>"))]
     pub tls: Option<Tls>,
     /// The port on which each node serves clients.
     pub client_port: u16,
-    /// Its default and largest number of nodes.
+    /// The default and the largest number of nodes (default `{ usual = 5, most = 64 }`).
+    ///
+    /// A `usual` above `most` is only a warning when the file is read. A test is refused unless `--nodes` replaces it.
     #[serde(default)]
     pub nodes: NodeCounts,
-    /// The container image that its nodes run; the programs of this machine if absent.
+    /// The container image that nodes run (default: the programs of the machine).
+    ///
+    /// It is an archive, an OCI layout, or a name in a registry. `grudge install FILE.toml` only checks and unpacks it.
+    /// Of several variants for the processor, the baseline is taken.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ImageName>,
-    /// The command line that starts one node, with placeholders; empty for that of the image.
+    /// The command that starts one node. Required, unless the image has one.
+    ///
+    /// Every process that it starts ends with the node, even in another session or under another user. A restarted node
+    /// gets a new process id, so an old PID file names no running process.
     #[serde(default, deserialize_with = "line", skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
-    /// The arguments of the image's entry point; the image's own if absent.
+    /// Replaces the image's `Cmd`, while `command` also replaces its `Entrypoint`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub args: Option<Vec<String>>,
-    /// The folders of this machine that nodes in an image can read.
+    /// Folders of the machine that nodes in an image can read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared_folders: Vec<String>,
-    /// The command line of a second process of each node. Both are paused and killed together, and when one exits the
-    /// other is stopped. Faults of a single process hit the first.
+    /// The command of a second process on each node. Both are paused and killed together, and end together.
+    ///
+    /// Faults of a single process hit that of `command`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub beside: Vec<String>,
-    /// A command that runs to its end on each node before the node's first start.
+    /// A command that runs on each node before its first start, such as `initdb`. What it writes is made durable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub init: Vec<String>,
-    /// Additional arguments for the first start of the first node.
+    /// Further arguments of `command` for the first start of n1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bootstrap: Vec<String>,
-    /// A command that runs on each node but the first after its first start, until it succeeds.
+    /// A command that runs on each node but n1 in turn, while its server runs.
+    ///
+    /// It is repeated until it succeeds, since the server may still be starting.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub join: Vec<String>,
-    /// A command that runs on the first node when all have started, until it succeeds.
+    /// A command that runs on n1 when all nodes have joined and accept connections.
+    ///
+    /// It is repeated until it succeeds, since the server may still be starting.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<String>,
-    /// Set if each node begins only when the one before it is up.
+    /// `true` starts a node only when those before it serve. Not for systems that need a quorum.
+    ///
+    /// That suits nodes that begin by copying a primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_by_one: bool,
-    /// The user under whom a node's commands run.
+    /// The user who runs a node's commands, and has `{home}` as `HOME` (default root).
+    ///
+    /// The user must be in `/etc/passwd`, owns `{home}`, and can still read every file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// Files, or folders of files, whose lines are added to a node's log.
+    /// Files or folders whose new lines are copied to the node's `log`.
+    ///
+    /// Reports and triggers then see these lines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logs: Vec<String>,
-    /// Lines of a node's log that show a defect, beside panics and the reports of sanitizers.
+    /// Regular expressions for further log lines that make a run `invalid`.
+    ///
+    /// Like `harmless-lines` and triggers, they match the original line, although reports show a line of JSON as text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fatal_lines: Vec<LinePattern>,
-    /// Lines that show none, although they look so.
+    /// Regular expressions for log lines that are never fatal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub harmless_lines: Vec<LinePattern>,
-    /// What the fault `action` can do to a node, by name.
+    /// What an operator can do to a running node, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub actions: BTreeMap<String, SystemAction>,
-    /// The settings that a test can choose, by name.
+    /// The settings that a test can choose.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parameters: BTreeMap<String, Parameter>,
-    /// The release that its nodes run; the programs of this machine if absent.
+    /// The default release. Without one, nodes run the programs of the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Version>,
-    /// The sources of its releases.
+    /// The releases that exist, and the packages of each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub releases: Vec<ReleaseSource>,
-    /// A newer release.
+    /// The newer release, for the fault `upgrade`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Release>,
-    /// An older release.
+    /// The older release, for the fault `downgrade`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downgrade: Option<Release>,
-    /// The command or request by which a running node tells its version.
+    /// A command or HTTP request that asks a running node for its version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_version: Option<NodeCall>,
-    /// How it is backed up and restored, for the fault `restore`.
+    /// The steps of the fault `restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupProcedure>,
-    /// Nodes that differ from this description.
+    /// Nodes that differ from the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<NodeRole>,
-    /// Additional environment variables of each node, with placeholders.
+    /// Further environment variables of each node: `{ KV_ID = "{id}" }`.
+    ///
+    /// They are added to the environment of `grudge`, or to that of the image.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment: BTreeMap<String, String>,
-    /// Files that are written before a node's first start: paths and contents, both with placeholders.
+    /// The paths and contents of files that are written before a node's first start.
+    ///
+    /// Both may have placeholders. A file with a secret is kept in memory, and the run's folder has only a link to it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// A command that prints the version of the installed system.
+    /// A command that prints the system's version, for reports.
+    ///
+    /// The first line of its output counts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub version: Vec<String>,
-    /// Programs and files that must be installed.
+    /// Paths or programs that must exist: `[{ file = "kvd", install = "cargo install kvd" }]`.
+    ///
+    /// `file` is a path, or a program on `PATH`. `install` is the command that Grudge suggests if it is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<Need>,
-    /// Time limit for the cluster to serve requests, and for a restarted node to accept clients; 30 s if absent.
+    /// How long each step of the first start, or a restart, may take (default `"30s"`).
+    ///
+    /// A restart is over when the node accepts connections. The same limit holds for each call of an action.
     #[serde(default = "default_start_timeout", with = "compact::required")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub patience: Duration,
-    /// The texts that `{peers}` has for each node.
+    /// The arguments that `{peers}` repeats for each node: `["--peer", "{peer-id}={peer-ip}:81"]`.
+    ///
+    /// `{peer-id}` and `{peer-ip}` are the number and the address of the node that is listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub each_peer: Vec<String>,
-    /// The texts that it has instead for each node after the voters.
+    /// Replaces `each-peer` for the nodes that do not vote.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub each_observer: Vec<String>,
-    /// The number of nodes that are listed by `each-peer`, or `all`. It may be the placeholder of a parameter.
+    /// How many of the first nodes vote, as a text: `"3"` (default `"all"`).
+    ///
+    /// It may be a parameter, such as `"{set:voters}"`. A wrong value is only a warning when the file is read, and a
+    /// test is refused unless `--set` replaces it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voters: Option<String>,
-    /// The separator of these texts, if they form a single one.
+    /// A separator, such as `","`, that joins `{peers}` into one text. Without it, `{peers}` must be a whole argument.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_peers: Option<String>,
-    /// The text of `{later}` on every node but the first.
+    /// The text of `{later}`, which is empty on the first node.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub later: String,
-    /// The arguments that enable one planted bug.
+    /// The arguments that `{bugs}` repeats for each enabled bug: `["--bug", "{bug}"]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub each_bug: Vec<String>,
-    /// The planted bugs that it has.
+    /// The planted bugs that the replica can be started with.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, schemars(with = "Vec<schema::OpenWords<Bug>>"))]
     pub bugs: Vec<Bug>,
-    /// The way to change its members, if that is supported.
+    /// For the fault `member` with the protocols `etcd` and `zookeeper`:
+    /// `{ peer-port = 2380, joining = ["--initial-cluster-state", "existing"] }`.
+    ///
+    /// `peer-port` is the port on which nodes reach each other, and `joining` has the further arguments of a node that
+    /// joins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<Membership>,
-    /// The built-in replica that it runs, if any: such a replica records events and has failpoints.
+    /// The replica that the file starts, such as `"raft"`. It permits failpoints and simulation as a state machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<schema::OpenWords<ReplicaKind>>"))]
     pub replica: Option<ReplicaKind>,
-    /// Settings of that replica's protocol, each as `NAME=VALUE`.
+    /// The settings of the replica's protocol, each as `"NAME=VALUE"`.
+    ///
+    /// A file that sets them does not inherit `promises` through `like`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
-    /// The file from which it was read, by which a recorded test finds its programs in another checkout.
+    /// The file's place in your checkout, which Grudge adds to a run's `test.toml`.
+    ///
+    /// With it, a recorded test finds its programs in another checkout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceFile>,
-    /// What every command says about it, such as the keys of its Compose file that have no effect.
+    /// Texts that are printed whenever the file is read.
+    ///
+    /// For a Compose file, these name the keys that have no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// Secrets from its file, which are never written.

@@ -70,18 +70,22 @@ impl fmt::Display for ParameterValue {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "a parameter, such as { default = \"on\", values = [\"on\", \"off\"] }")]
 pub struct Parameter {
-    /// Its value if none is chosen, and the release has no other default.
+    /// The value if none is chosen. Required.
+    ///
+    /// A release may have another default.
     pub default: ParameterValue,
-    /// The values that are allowed; all if empty.
+    /// The allowed values (default: any).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ParameterValue>,
-    /// The values that `grudge explore` tries beside the default; all that are allowed if absent.
+    /// The values that a search tries (default: all of `values`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explore: Option<Vec<ParameterValue>>,
-    /// A description in one line.
+    /// One line for `grudge list parameters`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
-    /// The value that a test, or a file with `like`, has chosen.
+    /// The chosen value, which Grudge fills in.
+    ///
+    /// A test, or a file with `like`, chooses it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<ParameterValue>,
 }

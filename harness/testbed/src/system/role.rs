@@ -15,81 +15,99 @@ use crate::packages::ImageName;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct NodeRole {
-    /// The nodes that have this role.
+    /// The role's nodes: `"1"`, `"2-3"`, or `"2-"` for all from the second on.
     #[serde(default, skip_serializing_if = "NodeRange::is_empty")]
     pub nodes: NodeRange,
-    /// In place of `nodes`: the number of its nodes, which follow those of the role before it.
+    /// Instead of `nodes`: how many nodes follow those of the previous role. The counts add up to the cluster's size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u8>,
-    /// Set for a job, such as a migration. It has no nodes, and runs to its end while the cluster starts.
+    /// `true` for a job, such as a migration. It has no nodes, logs to `jobs/NAME/log`, and is ready when it has
+    /// succeeded.
+    ///
+    /// It runs with the address of n1 while the cluster starts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub once: bool,
-    /// The name by which faults can target them, and under which all nodes and clients can reach them.
+    /// A host name of all the role's nodes, and a target of faults: `kill:shard2`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Set if they have a leader of their own, as the replicas of a shard do.
+    /// `true` if the nodes with this `name` have their own leader: `kill:shard2.leader`.
+    ///
+    /// The replicas of a shard are such a group. The cluster has started when each group has a leader.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub group: bool,
     /// Replaces the system's `command`.
     #[serde(default, deserialize_with = "super::line", skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
-    /// Replaces its `beside`.
+    /// Replaces the system's `beside`.
     pub beside: Option<Vec<String>>,
-    /// Replaces its `init`.
+    /// Replaces the system's `init`.
     pub init: Option<Vec<String>>,
-    /// Replaces its `client-port`; 0 for nodes that have none.
+    /// Replaces the system's `client-port`. With 0, a node has none, and may exit with code 0.
     pub client_port: Option<u16>,
-    /// False for nodes that no worker uses, such as arbiters.
+    /// `false` for nodes that no worker calls, such as an arbiter.
+    ///
+    /// Outside a `group`, such nodes are ready when their `client-port` is open.
     pub clients: Option<bool>,
-    /// Added to its `environment`.
+    /// Adds to the system's `environment`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment: BTreeMap<String, String>,
-    /// Added to its `files`.
+    /// Adds to the system's `files`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// Replaces its `image`. The role then inherits none of `command`, `args`, `beside`, `init` and `user`.
+    /// The role's own image. The role then inherits no `command`, `args`, `beside`, `init` or `user`.
+    ///
+    /// The test's release applies only if the image's name contains `{release}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ImageName>,
-    /// The command with which the user builds that image, which is then never fetched from a registry.
+    /// The command that builds the image. If the image is missing, Grudge suggests it, and asks no registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<String>,
-    /// Replaces its `args`.
+    /// Replaces the system's `args`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub args: Option<Vec<String>>,
-    /// Replaces its `user`.
+    /// Replaces the system's `user`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The folder in which the commands of its nodes run.
+    /// The folder in which the role's commands run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub working_folder: Option<String>,
-    /// Folders of the image that are part of each node's data, beside the image's own volumes.
+    /// Further folders of the image that are part of each node's data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
-    /// Files and folders of the image that are replaced.
+    /// Paths of the machine, whose originals are never changed:
+    /// `[{ from = "conf", to = "/etc/app", read-only = true }]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mounts: Vec<MountedPath>,
-    /// The host name of its nodes, in place of `n1`, `n2` and so on.
+    /// The host name of the role's nodes.
+    ///
+    /// The default is `n1`, `n2` and so on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_name: Option<String>,
-    /// Further names of its nodes.
+    /// Further names of the role's nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<String>,
-    /// Its networks, each with the further names that it has there. Roles that share none cannot resolve each other.
+    /// The role's networks with its aliases there: `{ back = ["api"] }`. Roles that share none cannot resolve each
+    /// other.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub networks: BTreeMap<String, Vec<String>>,
-    /// The roles that must be ready before its first start, and the jobs that must have succeeded.
+    /// The roles that must be ready before this one first starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
-    /// The roles that only must have been started by then.
+    /// The roles that must have started before this one first starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after_start: Vec<String>,
-    /// A command that succeeds once a node is ready; the health check of its own image if absent.
+    /// A command that must succeed before a node is ready (default: the health check of the role's own image).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Vec<String>>,
-    /// The ports of which one is open once a node is ready; its `client-port` if absent.
+    /// A node is ready only when one of these is open (default: `client-port`, or else those that the image exposes).
+    ///
+    /// The image's ports count only if the role has no `client-port` and runs the image's own command. If it adds
+    /// options to that command, Grudge waits for these ports for only a third of `patience`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports: Option<Vec<u16>>,
-    /// The exits after which a node is started again, and which are no crashes.
+    /// `"always"` or `"on-failure"` restarts a node or job that exits. Death by a signal still counts as a crash.
+    ///
+    /// A node is started again after 0.1 to 2 s. A panic still counts as a fatal line of its log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<RestartPolicy>,
 }

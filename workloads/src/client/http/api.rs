@@ -14,20 +14,25 @@ use super::matcher::{ResponseMatcher, check_pointer};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct HttpBinding {
-    /// Consistency of reads.
+    /// `"local"` if nodes may answer reads from stale data. `register` then checks only the updates (default
+    /// `"linearizable"`).
+    ///
+    /// With `"local"`, the workloads `register-local` and `register-unsynced` become available.
     #[serde(default, skip_serializing_if = "ReadGuarantee::is_default")]
     pub reads: ReadGuarantee,
-    /// Clients follow a redirection to another node of the cluster.
+    /// `true` follows a 307 or 308 to another node.
+    ///
+    /// The node may be named by its address or its host name. By default, such an answer is a failure.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follow_redirects: bool,
     /// The answers by which a node says that it does not lead and has done nothing. The client then tries the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_leader: Vec<ResponseMatcher>,
-    /// Reads the register `{key}`.
+    /// The request that reads `{key}`. Required.
     pub read: Call,
-    /// Sets the register `{key}` to `{value}`.
+    /// The request that sets `{key}` to `{value}`. Required.
     pub write: Call,
-    /// Sets the register `{key}` to `{new}` if it holds `{old}`. Absent if the system has no compare-and-set.
+    /// The request that sets `{key}` to `{new}` if it holds `{old}` (compare-and-set).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cas: Option<Call>,
 }
@@ -55,30 +60,39 @@ impl ReadGuarantee {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Call {
-    /// Its method and its path.
+    /// The method and path. The values of placeholders are percent-encoded.
+    ///
+    /// `{key}` must stand somewhere in each request, `{value}` in a write, and `{old}` and `{new}` in a
+    /// compare-and-set.
     pub request: RequestLine,
-    /// Its headers, besides `host` and what a form needs.
+    /// Further headers: `{ Content-Type = "application/json" }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// Its body as the fields of a form.
+    /// Form fields, instead of `body`: `{ content = "{value}" }`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub form: BTreeMap<String, String>,
-    /// Its body as a text.
+    /// The body as text: `'{"value": {value}}'`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub body: String,
-    /// The answers that mean success. If there are none, any status 2xx does.
+    /// The answers that mean success. Any other 2xx is then indeterminate.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ok: Vec<ResponseMatcher>,
-    /// The answers that mean certain failure, besides any other status 4xx but 408.
+    /// The answers that mean that the request was not executed, and never will be.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<ResponseMatcher>,
-    /// The answers that mean an unknown outcome, besides those that no rule covers.
+    /// The indeterminate answers. List any 4xx after which a write can still take effect, or Grudge reports false
+    /// violations.
+    ///
+    /// Such an answer is recorded as `info`, or as `fail` for a read. In all lists of answers, newlines at the end of a
+    /// body are ignored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown: Vec<ResponseMatcher>,
-    /// For a read, the answers that mean that the register does not exist.
+    /// For a read: the answers that mean that the register was never written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<ResponseMatcher>,
-    /// For a read, the place of the value in the body, as a JSON pointer; the whole body if absent.
+    /// For a read: a JSON pointer to the value (default: the whole body).
+    ///
+    /// If nothing is there, the register is empty, unless there is a field `error` or `errors` along the pointer.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub value: String,
 }

@@ -53,23 +53,39 @@ use crate::lab::{self, Abilities};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct SuiteFile {
-    /// The time for the whole suite. Tests that do not fit are reported as not run.
+    /// The time for the whole suite (default: no limit). A test that would not end in time is reported as not run.
+    ///
+    /// Shorter tests still run in its place.
     budget: Option<SignedDuration>,
+    /// The seeds of each test: how many to draw from `--seed` (default 1), a list, or a range without its end
+    /// (`"0..10"`).
     #[serde(default)]
     seeds: SeedSetting,
+    /// Whether a test whose system is not installed should `"fail"` (default) or `"skip"`. With `"fail"`, missing
+    /// releases are installed first.
+    ///
+    /// `"fail"` counts it as a failure of the harness.
     #[serde(default)]
     when_missing: WhenMissing,
-    /// The options of all tests, as `grudge test` has them.
+    /// The options of all tests, except those with a `file`.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::schema::Imported<Overrides>"))]
     set: Overrides,
+    /// Tests of each system with each workload under each set of faults.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<Matrix>"))]
     matrix: Vec<Spanned<Matrix>>,
+    /// Single tests.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<Single>"))]
     test: Vec<Spanned<Single>>,
+    /// A comparison of the systems under one script.
+    ///
+    /// Its levels of consistency come from all seeds, and its availability and latency from the first.
     atlas: Option<AtlasSettings>,
+    /// Regression tests of known defects.
+    ///
+    /// Runs that end as expected do not keep the nodes' data. `--only ROW-` selects one row.
     #[cfg_attr(test, schemars(with = "Option<MuseumSettings>"))]
     museum: Option<Spanned<MuseumSettings>>,
 }
@@ -79,16 +95,24 @@ pub(crate) struct SuiteFile {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Matrix {
+    /// Built-in systems or system files. Required.
     systems: Vec<String>,
+    /// The workloads. Required.
     workloads: Vec<String>,
+    /// Sets of faults: `["partition,pause", "kill:leader"]` (default `["usual"]`).
     faults: Option<Vec<Faults>>,
+    /// Instead of `faults`: a test file with a script.
     file: Option<PathBuf>,
+    /// The combinations to leave out.
     #[serde(default)]
     exclude: Vec<Exclusion>,
+    /// Replaces the suite's `seeds`.
     seeds: Option<SeedSetting>,
+    /// Options that override the suite's.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::schema::Imported<Overrides>"))]
     set: Overrides,
+    /// The right verdict (default `"valid"`).
     #[serde(default)]
     expect: Expect,
 }
@@ -129,9 +153,13 @@ impl Faults {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Exclusion {
+    /// The excluded system (default: all).
     system: Option<String>,
+    /// The excluded workload (default: all).
     workload: Option<String>,
+    /// The excluded set of faults (default: all).
     faults: Option<String>,
+    /// The reason. Required.
     because: String,
 }
 
@@ -147,15 +175,28 @@ impl Exclusion {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Single {
+    /// The name in the report, before the seed (default: system and workload, or the file's name).
+    ///
+    /// For seeds that are drawn, `new1`, `new2` and so on are appended instead.
     name: Option<String>,
+    /// Instead of `faults`: a test file. `system` and `workload` replace its own.
     file: Option<PathBuf>,
+    /// A built-in system or a system file. Required without `file`.
     system: Option<String>,
+    /// The workload (default: the system's).
     workload: Option<String>,
+    /// The faults, as `--faults` takes them (default `"usual"`).
     faults: Option<Faults>,
+    /// Replaces the suite's `seeds`.
     seeds: Option<SeedSetting>,
+    /// Options that override the suite's.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "crate::schema::Imported<Overrides>"))]
     set: Overrides,
+    /// The right verdict (default `"valid"`).
+    ///
+    /// `"invalid"` accepts any violation but a crash, which is probably another defect. `"invalid: FINDING"` demands
+    /// that finding, and `"valid or invalid: FINDING"` permits it.
     #[serde(default)]
     expect: Expect,
 }

@@ -1,4 +1,7 @@
 //! The shards of one night as one report.
+//!
+//! By default only the newest seed is merged, with a warning about failed shards that had other seeds shortly before.
+//! Each suite in the folders gets a report, even one without shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

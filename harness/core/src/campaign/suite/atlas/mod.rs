@@ -36,13 +36,17 @@ const DEFAULT_SEEDS: u64 = 100;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AtlasSettings {
-    /// The script whose tests are the rows, as their `file` names it.
+    /// The `file` of the tests that are rows. Each of its steps needs a `hold`. Required.
     pub script: PathBuf,
-    /// A title for each step of the script.
+    /// A title for each step. Required.
     pub columns: Vec<String>,
-    /// A further place for the page, written when the whole suite has ended as expected.
+    /// A path for a copy of `atlas.md`, written if all tests have ended as expected.
+    ///
+    /// Its folder must exist, and all tests must have been selected.
     pub page: Option<PathBuf>,
-    /// The number of simulated runs for each row of a built-in replica.
+    /// The number of further simulated runs that check each built-in replica's consistency (default 100).
+    ///
+    /// Each takes 15 simulated seconds, with default options and no planted bug. They count towards `budget`.
     #[serde(default = "default_seeds")]
     pub simulations: u64,
 }

@@ -35,22 +35,29 @@ pub use tally::MuseumRun;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct MuseumSettings {
-    /// The folder with the folders of the rows, or `planted`; the museum that comes with grudge if absent.
+    /// A folder with a folder for each row, or `"planted"` for the planted bugs (default: Grudge's museum).
+    ///
+    /// In simulation, a planted bug's test and its control each run once, with the seed that is known to find the bug.
+    /// On real processes, the rows that need a check or a trigger of the simulator are left out. The control of a
+    /// planted bug may also be `unknown`: its test was reduced until it just fails, and may be too short for a verdict
+    /// without the bug.
     pub rows: Option<PathBuf>,
-    /// The number of runs of each test.
+    /// The number of runs of each row. Required.
     pub runs: u32,
-    /// The number of them that must show the finding.
+    /// How many runs must show the row's finding. Required.
     pub hits: u32,
-    /// The number of runs of each control, which must all be valid.
+    /// The number of runs of each control, which must all be valid. Required.
     pub controls: u32,
-    /// A further place for the page, written when all rows were run.
+    /// A path for a copy of `museum.md`, written if one command has run all tests.
+    ///
+    /// Its folder must exist.
     pub page: Option<PathBuf>,
-    /// The reports that no row finds.
+    /// For the page: each `report` that no row finds, with `because`.
     #[serde(default)]
     pub out_of_reach: Vec<MissedReport>,
-    /// What a search finds without the scripts.
+    /// For the page: the rows that searches have `found` and `missed`.
     pub explored: Option<ExploredRows>,
-    /// What the simulation of their programs finds.
+    /// For the page: the rows that simulated programs have `found` and `missed`.
     pub simulated: Option<SimulatedRows>,
 }
 
