@@ -14,6 +14,8 @@
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
 # make install     the release binary into ~/.cargo/bin
 # make package     target/package/: a static binary and all that belongs to it, as an archive, a wheel and a Debian package
+# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: half an hour, as root;
+#                  needs PORCUPINE=CHECKOUT and `go`; ONLY=logs for one
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-build how long the demo, the release and a user's crate take to build; BEFORE=PATH compares another checkout
@@ -53,10 +55,15 @@ demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
 	./$(DEMO_GRUDGE) $(DEMO)
 
-bench: build bench-checkers bench-clock bench-disk
-	for system in raft zab; do for workload in register lock; do \
-	  ./$(GRUDGE) sim $$system --workload $$workload --seeds 0..200; \
-	done; done
+bench: bench-simulator bench-checkers bench-clock bench-disk
+
+# Some benchmarks take ONLY themselves, and must not inherit this one.
+.PHONY: figures bench-simulator
+figures: build
+	env -u MAKEFLAGS -u ONLY python3 -B harness/benches/figures.py $(ONLY)
+
+bench-simulator: build
+	python3 -B harness/benches/simulator.py $(GRUDGE)
 
 # A folder with the layer under it that disk faults want, beside one without.
 bench-disk: cargo
@@ -276,7 +283,7 @@ lint: fmt clippy alone lean doc ruff mypy
 PYTHON_PACKAGE := harness/python/grudge harness/testbed/src/system/compose/plan.py
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
+	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \

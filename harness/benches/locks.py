@@ -28,7 +28,7 @@ def cycles(lock: AbstractContextManager[object], seconds: float) -> int:
 
 def report(name: str, lock: AbstractContextManager[object]) -> None:
     cycles(lock, WARM_UP_SECONDS)
-    print(f"{name}: {cycles(lock, SECONDS) / SECONDS:.0f} a second", flush=True)
+    print(f"| {name} | {cycles(lock, SECONDS) / SECONDS:,.0f} |", flush=True)
 
 
 def of_zookeeper(name: str, is_apache: bool) -> None:
@@ -51,6 +51,7 @@ def of_redis(name: str, *options: str) -> None:
 
 if __name__ == "__main__":
     os.environ["GRUDGE"] = sys.argv[1]
+    print("| lock | times a second |\n|---|---:|")
     of_zookeeper("zab, three servers", is_apache=False)
     of_zookeeper("ZooKeeper, three servers", is_apache=True)
     of_redis("Redis, one server, in memory")

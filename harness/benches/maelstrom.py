@@ -49,13 +49,15 @@ def seconds_to_first_operation(grudge: str, node: str, nodes: int) -> float:
 
 
 def measure(grudge: str, node: str) -> None:
+    print("| clients | requests a second |\n|---:|---:|")
     for clients in (1, 16, 64):
         median = statistics.median(rate(grudge, node, clients) for _ in range(RUNS))
-        print(f"{clients} clients: {median:.0f} requests a second")
+        print(f"| {clients} | {median:,.0f} |")
 
+    print("\n| nodes | seconds until the first operation |\n|---:|---:|")
     for nodes in (1, 5, 25):
         median = statistics.median(seconds_to_first_operation(grudge, node, nodes) for _ in range(RUNS))
-        print(f"{nodes} nodes: {median:.3f} s to the first operation")
+        print(f"| {nodes} | {median:.2f} |")
 
 
 if __name__ == "__main__":

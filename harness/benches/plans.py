@@ -69,5 +69,6 @@ if __name__ == "__main__":
     program = Path(sys.argv[1]).resolve()
     rates = {name: statistics.median(rate(program, keys) for _ in range(RUNS)) for name, keys in CLIENTS.items()}
 
+    print("| clients | operations a second | ratio |\n|---|---:|---:|")
     for name, median in rates.items():
-        print(f"{name}: {median:.0f} operations a second, {median / rates['built in']:.2f} of the built-in clients")
+        print(f"| {name} | {median:,.0f} | {median / rates['built in']:.2f} |")

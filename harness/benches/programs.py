@@ -15,6 +15,7 @@ import os
 import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import zlib
 from collections import Counter
@@ -110,9 +111,8 @@ def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
             used += run.cpu_seconds
 
     if not simulated:
-        yield f"does not run: {run.reason}"
-    else:
-        yield f"{simulated / used:.1f} simulated seconds for each CPU second, {calls / simulated:.0f} calls in each"
+        sys.exit(f"{test} does not run: {run.reason}")
+    yield f"| {Path(test).stem} | {simulated / used:.1f} | {calls / simulated:,.0f} |"
 
 
 def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
@@ -174,7 +174,10 @@ def main() -> None:
 
     def report(subject: str) -> None:
         for line in measure(options, subject):
-            print(f"{subject}: {line}", flush=True)
+            print(line if measure is speed else f"{subject}: {line}", flush=True)
+
+    if measure is speed:
+        print("| test | simulated seconds for each CPU second | system calls in a simulated second |\n|---|---:|---:|")
 
     with ThreadPoolExecutor(1 if measure is speed else options.jobs) as pool:
         list(pool.map(report, options.subjects or usual_subjects))

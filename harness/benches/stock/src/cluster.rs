@@ -1,5 +1,6 @@
 //! Clusters of processes with their default settings, which include fsync.
 
+use std::fmt;
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
@@ -29,6 +30,23 @@ pub struct Shape {
     pub system: System,
     pub nodes: u16,
     pub voters: u16,
+}
+
+impl fmt::Display for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = match self.system {
+            System::Raft => "`raft`",
+            System::Etcd => "etcd",
+            System::Zab => "`zab`",
+            System::ZooKeeper => "ZooKeeper",
+        };
+
+        write!(f, "{name}, {} voters", self.voters)?;
+        match self.nodes - self.voters {
+            0 => Ok(()),
+            observers => write!(f, ", {observers} observers"),
+        }
+    }
 }
 
 pub struct Cluster {

@@ -1,5 +1,6 @@
 //! Writes and reads a second, of 64 connections that are spread over all nodes.
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -14,10 +15,19 @@ const WARM_ROUNDS: usize = 4;
 const ROUNDS: usize = 7;
 const TURN: Duration = Duration::from_secs(2);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 enum Load {
     Writes,
     Reads,
+}
+
+impl fmt::Display for Load {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Load::Writes => "writes",
+            Load::Reads => "reads",
+        })
+    }
 }
 
 /// Prints the median rates, each with its ratio to that of the first cluster.
@@ -29,6 +39,9 @@ pub async fn compare(grudge: &str, shapes: &[Shape]) -> Result<()> {
         clusters.push(cluster);
     }
 
+    println!(
+        "\n| load | cluster | operations a second | slowest and fastest round | ratio |\n|---|---|---:|---:|---:|"
+    );
     for load in [Load::Writes, Load::Reads] {
         let mut rates = vec![Vec::new(); clusters.len()];
         for round in 0..WARM_ROUNDS + ROUNDS {
@@ -42,7 +55,7 @@ pub async fn compare(grudge: &str, shapes: &[Shape]) -> Result<()> {
         for (shape, own) in shapes.iter().zip(&rates) {
             let median = own[ROUNDS / 2];
             let ratio = median / rates[0][ROUNDS / 2];
-            println!("{load:?} of {shape:?}: {median:.0} ({:.0} to {:.0}), ratio {ratio:.2}", own[0], own[ROUNDS - 1]);
+            println!("| {load} | {shape} | {median:.0} | {:.0}, {:.0} | {ratio:.2} |", own[0], own[ROUNDS - 1]);
         }
     }
     Ok(())
