@@ -1,5 +1,7 @@
 //! A trial of a client program: a few operations against one node or one application, without faults.
 
+mod enough;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -24,6 +26,7 @@ use grudge_workloads::workload::{Options, Workload};
 use jiff::Timestamp;
 use tokio::sync::{mpsc, watch};
 
+use self::enough::UntilEnough;
 use super::runner::check_outcome::CheckOutcome;
 use super::runner::checks::describe_workers;
 use super::runner::history_file::{self, HistoryFile};
@@ -36,11 +39,11 @@ use super::{client_programs, session};
 const WORKERS: usize = 2;
 /// Operations a second.
 const RATE: f64 = 20.0;
-/// The length of the main phase.
+/// The length of the main phase, if that is enough.
 const TIME: Duration = Duration::from_secs(1);
-/// The time limit of an operation.
-const TIMEOUT: Duration = Duration::from_secs(2);
-/// The time for which the final operations may make no progress.
+/// The time limit of an operation. Without faults, a short one could only fail a system for being slow.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The time for which the final operations may make no progress, if the main phase has needed no overtime.
 const RECOVERY: Duration = Duration::from_secs(10);
 
 /// The node of a trial.
@@ -163,8 +166,11 @@ impl ClientTrial {
         let file = HistoryFile::create(&folder.history(), self.system().map(System::log_mask).unwrap_or_default())?;
 
         let mut interpreter = Interpreter::new(file, fail_fast, &[target], WORKERS, &clients, rows, progress);
-        interpreter.main_phase(&mut *workload.main, TIME + RECOVERY, &workload.overtime, &mut stop).await?;
-        let unfinished = interpreter.recovery_phase(&mut *workload.liveness, RECOVERY, &mut stop).await?.unrecovered;
+        let mut main = UntilEnough::new(workload.main, TIME, workload.overtime.clone());
+        interpreter.main_phase(&mut main, TIME + RECOVERY, &workload.overtime, &mut stop).await?;
+
+        let recovery = RECOVERY + workload.overtime.get();
+        let unfinished = interpreter.recovery_phase(&mut *workload.liveness, recovery, &mut stop).await?.unrecovered;
         interpreter.finish().await?;
 
         let history = history_file::read(&folder.history())?;
