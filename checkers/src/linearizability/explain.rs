@@ -293,7 +293,7 @@ impl<'t> Explainer<'_, 't> {
     }
 
     fn short(&self, at: usize) -> String {
-        format!("[{}: {}]", self.operations[at].process(), self.told.narrator.effect(at))
+        format!("[process {}: {}]", self.operations[at].process(), self.told.narrator.effect(at))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::trial::Trial;
 use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
-use crate::history::log::Timeline;
+use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
 /// Returns true if all that a timeline claims is known, wherever its counterexample may depend on that.
@@ -49,10 +49,17 @@ fn are_independent(trial: &Trial<'_>, one: OpId, other: OpId) -> bool {
 }
 
 /// Returns the reason why a violation in one possible order leaves the verdict unknown.
-pub(super) fn doubt(verdict: &Verdict, has_whole_clients: bool) -> String {
-    let cause = match has_whole_clients {
-        true => "it rests on an order that the times do not prove",
-        false => "a client has several calls pending at once, and this model needs one at a time",
-    };
+pub(super) fn doubt(verdict: &Verdict) -> String {
+    doubt_because("it rests on an order that the times do not prove", verdict)
+}
+
+/// Returns that reason if the order had to split a client.
+pub(super) fn doubt_of_clients(verdict: &Verdict, log: &OperationLog) -> String {
+    let example = log.overlapping_calls().map(|calls| format!(" (such as {calls})")).unwrap_or_default();
+    let cause = format!("a client has several calls pending at once{example}, and this model needs one at a time");
+    doubt_because(&cause, verdict)
+}
+
+fn doubt_because(cause: &str, verdict: &Verdict) -> String {
     format!("one possible order of the calls shows a violation, but {cause}: {}", verdict.reason().unwrap_or_default())
 }

@@ -128,7 +128,9 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
                 explanation
             });
 
+    let late_file = (outcome.is_invalid() && log.has_times()).then(|| log.note_on_late_file()).flatten();
     let judgement = &mut outcome.judgement;
+    judgement.notes.extend(late_file);
     judgement.operations = judgement.operations.min(log.operation_count());
     let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
     judgement.notes.extend(told.map(|explanation| explanation.to_string()));

@@ -83,7 +83,7 @@ impl fmt::Display for SkewExplanation {
             SkewExplanation::Smallest(skew) => {
                 write!(f, "it would be valid if clocks could differ by {:?}, and not by less", duration(skew))
             }
-            SkewExplanation::None => f.write_str("no difference of the clocks would explain it"),
+            SkewExplanation::None => f.write_str("no difference of the clocks would make the whole log valid"),
             SkewExplanation::Between(invalid, valid) => {
                 write!(f, "only clocks that differ by more than {:?} could explain it", duration(invalid))?;
                 valid.map_or(Ok(()), |valid| write!(f, ", and {:?} would", duration(valid)))

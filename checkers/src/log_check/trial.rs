@@ -118,7 +118,7 @@ impl Trial<'_> {
             return match upper.is_invalid() && !is_faithful {
                 true => self
                     .with_solved_clocks(order, bounds)
-                    .unwrap_or_else(|| self.undecided(certainty::doubt(&upper.judgement.verdict, false))),
+                    .unwrap_or_else(|| self.undecided(certainty::doubt_of_clients(&upper.judgement.verdict, self.log))),
                 false => self.if_certain(upper, &tight, order, bounds),
             };
         };
@@ -169,7 +169,7 @@ impl Trial<'_> {
         }
 
         let solved = self.with_solved_clocks(order, bounds);
-        solved.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict, true)))
+        solved.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
     }
 
     pub(super) fn is_certain(&self, outcome: &Outcome, timeline: &Timeline<'_>, order: &HappenedBefore) -> bool {

@@ -63,6 +63,20 @@ impl OperationLog {
         of_clients.all(|op| std::mem::replace(&mut ends[op.client as usize], op.end) < op.start)
     }
 
+    /// Names the two successive calls of one client that overlap the most, if any do.
+    pub(crate) fn overlapping_calls(&self) -> Option<String> {
+        let mut by_client = vec![Vec::new(); self.clients.len()];
+        for (node, op) in self.ops().map(|node| (node, self.op(node))).filter(|(_, op)| op.client != NONE) {
+            by_client[op.client as usize].push(Call { start: op.start, end: op.end, node });
+        }
+        by_client.iter_mut().for_each(|calls| calls.sort());
+
+        let pairs = by_client.iter().flat_map(|calls| calls.iter().zip(calls.iter().skip(1)));
+        let overlapping = pairs.filter(|(earlier, later)| self.has_end(earlier) && earlier.end > later.start);
+        let (earlier, later) = overlapping.max_by_key(|(earlier, later)| earlier.end - later.start)?;
+        Some(format!("{} and {}", self.place(earlier.node), self.place(later.node)))
+    }
+
     /// Sorts the calls of a client. There are none if two of them overlap.
     fn calls_in_turn(&self, nodes: &[OpId], margin: i64) -> Vec<Call> {
         let call = |node: &OpId| {

@@ -14,6 +14,7 @@ mod file_reader;
 mod further_expected;
 mod further_result;
 mod halves;
+mod late_files;
 mod lines;
 mod load;
 mod mapping;

@@ -47,6 +47,39 @@ fn a_counterexample_names_clients_and_lines() {
     assert_says(&said, "invalid", "could differ by 30ns");
 }
 
+/// Judges a file with a read of a value that nobody wrote, and another. Each has a write every 10 ns of its period.
+fn beside(first: std::ops::Range<u64>, second: std::ops::Range<u64>) -> String {
+    let file = |client: &str, times: std::ops::Range<u64>| {
+        let rows = times.step_by(10).map(|at| format!("{client},ok,write,\"\"\"{client}{at}\"\"\",{at},{}\n", at + 1));
+        HEADER.to_owned() + &String::from_iter(rows)
+    };
+    said(&judge(&[&(file("a", first) + "c,ok,read,7,500,501\n"), &file("b", second)], &request(None, 0)))
+}
+
+#[test]
+fn a_violation_names_a_file_that_may_lack_writes() {
+    assert_says(&beside(0..1000, 400..1000), "invalid", "2.log begins 400.0ns after 1.log");
+    assert_says(&beside(0..1000, 0..600), "invalid", "2.log ends 400.0ns before 1.log");
+    assert_says(&beside(0..1000, 9000..9900), "invalid", "time zone");
+}
+
+#[test]
+fn files_that_run_side_by_side_or_follow_one_another_get_no_warning() {
+    for second in [30..970, 1000..2000] {
+        let said = beside(0..1000, second);
+        assert!(said.starts_with("invalid") && !said.contains("warning"), "{said}");
+    }
+}
+
+#[test]
+fn a_write_that_stands_for_an_initial_value_is_explained() {
+    let mut request = request(None, 0);
+    request.request.assumptions.has_unknown_initial = true;
+
+    let said = said(&judge(&[&format!("{HEADER}a,ok,read,1,0,1\na,ok,read,2,2,3\n")], &request));
+    assert_says(&said, "invalid", "a write without a row");
+}
+
 #[test]
 fn clients_of_two_files_are_the_same_only_on_request() {
     let files = [format!("{HEADER}7,ok,write,1,0,10\n"), format!("{HEADER}7,ok,read,,20,30\n")];

@@ -86,11 +86,33 @@ fn a_proposal_takes_the_finest_time_and_cuts_a_request_line() {
 
 #[test]
 fn a_proposal_finds_the_results_of_reads_in_a_column_of_any_name() {
-    let log = "began,ended,verb,key,payload,gelesen,rack
-1,2,PUT,a,x,OK,r1
-3,4,PUT,a,y,OK,r2
-5,6,GET,a,,x,r1
+    let log = "began,ended,verb,key,status,payload,gelesen,rack
+1,2,PUT,a,200,x,OK,r1
+3,4,PUT,a,200,y,OK,r2
+5,6,GET,a,200,,x,r1
 ";
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
     assert!(refusal.contains("alone is invalid") && refusal.contains("result = \"gelesen\""), "{refusal}");
+}
+
+#[test]
+fn a_proposal_leaves_out_records_that_are_no_requests() {
+    let log = r#"{"ts": 0, "msg": "listening"}
+{"ts": 1, "took": 1, "req": {"method": "PUT", "url": "/a", "body": "x"}, "res": {"status": 204}}
+{"ts": 3, "took": 1, "req": {"method": "GET", "url": "/a"}, "res": {"status": 200, "body": "x"}}
+"#;
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("2 operations") && refusal.contains("alone is valid"), "{refusal}");
+}
+
+#[test]
+fn a_violation_comes_with_a_doubt_if_a_start_may_be_an_end() {
+    let folder = folder();
+    for (column, has_doubt) in [("logged", true), ("started", false)] {
+        let mapping = write_file(&folder, "mapping.toml", &format!("columns.start = '{column}'"));
+        let log = format!("{column},duration,type,f,value\n10,1,ok,read,7\n20,15,ok,write,7\n");
+
+        let output = check_piped(&["-", "--mapping", path(&mapping)], log.as_bytes());
+        assert_eq!((code(&output), text(&output.stdout).contains("name it as `end`")), (1, has_doubt), "{column}");
+    }
 }

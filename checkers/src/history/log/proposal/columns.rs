@@ -17,8 +17,11 @@ const NAMES: [(Field, &[&str]); 10] = [
     (Field::Start, &["start", "begin", "began", "timestamp", "time", "date", "msec", "ts", "at"]),
     (Field::Type, &["responsestatuscode", "statuscode", "status", "outcome", "code"]),
     (Field::F, &["method", "operation", "command", "action", "verb", "function", "op"]),
-    (Field::Argument, &["requestbody", "argument", "input", "payload", "written", "sent"]),
-    (Field::Result, &["responsebody", "result", "output", "reply", "response", "answer", "got"]),
+    (Field::Argument, &["requestbody", "reqbody", "argument", "input", "payload", "written", "sent"]),
+    (
+        Field::Result,
+        &["responsebody", "respbody", "resbody", "result", "output", "reply", "response", "answer", "returned", "got"],
+    ),
     (Field::Key, &["key", "path", "object", "url", "uri", "resource", "target"]),
     (Field::Process, &["client", "process", "session", "thread", "worker", "host", "instance"]),
     (Field::Value, &["value", "body", "etag"]),

@@ -79,6 +79,12 @@ pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
     section(&mut toml, "operations", operations.into_iter());
     section(&mut toml, "outcomes", outcomes.into_iter());
 
+    // A service also logs other things than requests, such as its start.
+    if let Some(at) = columns.get(&Field::F).filter(|at| survey.column(**at).any(str::is_empty)) {
+        let column = quoted(&survey.columns[*at]);
+        let _ = writeln!(toml, "[[rules]]\nunless = {{ {column} = \".+\" }}\noperation = \"{IGNORE}\"");
+    }
+
     (columns.contains_key(&Field::F) && toml.contains('[')).then_some(toml)
 }
 

@@ -6,7 +6,9 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::Context;
-use grudge_checkers::history::log::{LogError, LogFile, LogReading, OperationLog, RowPlace, ValueForm, written_rows};
+use grudge_checkers::history::log::{
+    Field, LogError, LogFile, LogReading, Mapping, OperationLog, RowPlace, ValueForm, written_rows,
+};
 use grudge_checkers::log_check::{self, JudgedLog, LogRequest};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::terminal;
@@ -56,6 +58,10 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let mut judged = if args.verify { judge() } else { task.timed(judge) }.map_err(|refusal| task.refused(&refusal))?;
     judged.judged.judgement.notes.extend(task.unsplit_note(is_keyed));
 
+    if matches!(judged.judged.judgement.verdict, Verdict::Invalid { .. }) && args.preset.is_none() {
+        judged.judged.judgement.notes.extend(doubt_of_start(&task.readings.of_log.mapping));
+    }
+
     graph.map(|graph| graph.write(&judged)).transpose()?;
     args.draw.as_deref().map(|folder| draw(folder, task, &judged)).transpose()?;
 
@@ -64,6 +70,13 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof)
         .of_log(rows, skew, judged.clock_offsets)
         .keyed(is_keyed))
+}
+
+/// Most services write a line when its request ends. Taking that time for the start makes correct ones look wrong.
+fn doubt_of_start(Mapping { columns, .. }: &Mapping) -> Option<String> {
+    let column = columns.get(&Field::Start).filter(|_| !columns.contains_key(&Field::End))?;
+    let says_so = ["start", "beg"].iter().any(|word| column.to_lowercase().contains(word));
+    (!says_so).then(|| format!("`{column}` was taken for the start of a request; if it is the end, name it as `end`"))
 }
 
 pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {
