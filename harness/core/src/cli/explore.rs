@@ -24,6 +24,9 @@ use crate::run::{programs, sim};
 
 const MEASURING: &str = "measuring the system";
 
+/// The shortest budget that is suggested for the next search.
+const MIN_SUGGESTED_MINUTES: i64 = 10;
+
 const AFTER_HELP: &str = "\
 Examples:
   grudge explore my-system.toml --budget 30m
@@ -145,15 +148,19 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
 
     terminal::print(&if args.json { report.to_json()? } else { terminal::escaped(&report.summary()) });
     if !args.json {
-        suggest_next_step(&report);
+        suggest_next_step(args, &report);
     }
     Ok(report.exit())
 }
 
-fn suggest_next_step(report: &SearchReport) {
+fn suggest_next_step(args: &ExploreArgs, report: &SearchReport) {
     match report.first_failure() {
         Some(run) => next_step::suggest("read the counterexample", &format!("report {}", next_step::argument(run))),
-        None => next_step::suggest_option("go on from what this search has learned", "a longer --budget"),
+        None => {
+            let minutes = (2 * args.budget.as_mins()).max(MIN_SUGGESTED_MINUTES);
+            let world = if report.has_fallen_back() { " --real" } else { "" };
+            next_step::suggest_option("search for longer", &format!("--budget {minutes}m{world}"));
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod advice;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -110,7 +111,9 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     let (exit, findings) = match trial {
         Ok(results) => match judge(&system, &results, &store.join(results.spec.name()).join("latest")) {
             (Exit::Valid, findings) => {
-                (Exit::Valid, format!("{findings}\n{}", try_simulation(&results.spec, &store, &name)))
+                // The results have the system without its secrets.
+                let trial = TestSpec { system: for_trial(&system), ..results.spec };
+                (Exit::Valid, format!("{findings}\n{}", try_simulation(&trial, &store, &name)))
             }
             failed => failed,
         },
@@ -173,15 +176,17 @@ fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
     }
 }
 
+fn for_trial(system: &System) -> SystemRef {
+    // A time limit that the file has raised stays.
+    let patience = if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience };
+    SystemRef::Described(Box::new(System { patience, ..system.clone() }))
+}
+
 /// Runs a short test without faults.
 fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let _status = StatusLine::new("trying the system without faults");
 
-    // A time limit that the file has raised stays.
-    let patience = if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience };
-    let system = SystemRef::Described(Box::new(System { patience, ..system.clone() }));
-
-    let usual = TestSpec::usual(system, None, fresh_seed(), BackendKind::Processes);
+    let usual = TestSpec::usual(for_trial(system), None, fresh_seed(), BackendKind::Processes);
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
 
     let mut lab = Lab::clusters(1, store);
@@ -246,7 +251,8 @@ fn has_timeouts(results: &Results) -> bool {
 
 /// Says whether the system works, and otherwise what is most likely wrong.
 fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
-    let errors = advice::on_errors(system, &errors_to_show(results, run));
+    let samples = errors_to_show(results, run);
+    let errors = advice::on_errors(system, &samples);
     let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
     let mut refused: Vec<String> =
         never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
@@ -272,6 +278,7 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
     let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {
         Verdict::Valid => return (Exit::Valid, served + &errors),
+        _ if samples.iter().any(advice::is_of_follower) => "",
         Verdict::Invalid { .. } if results.spec.nodes > 1 && system.fixed_size().is_none() => {
             " Do the nodes know each other, by {peers}?"
         }
@@ -294,5 +301,11 @@ fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
     let mut samples = exchanges::errors(run);
     samples.retain(|sample| is_suspect(sample) || results.verdict != Verdict::Valid);
     samples.sort_by_key(|sample| Reverse((is_suspect(sample), sample.count)));
-    samples
+
+    // One mistake makes the same error in all operations, which must not crowd out the error of another.
+    let mut seen = BTreeSet::new();
+    let (mut first, repeated): (Vec<_>, Vec<_>) =
+        samples.into_iter().partition(|sample| seen.insert(sample.error.clone()));
+    first.extend(repeated);
+    first
 }

@@ -15,9 +15,9 @@ pub(super) fn suggest(purpose: &str, arguments: &str) {
     terminal::print_status(&terminal::escaped(&format!("Next, {purpose}: {} {arguments}\n", program::name())));
 }
 
-/// Suggests an option for the command that has just ended.
+/// Suggests other options for the command that has just ended.
 pub(super) fn suggest_option(purpose: &str, option: &str) {
-    terminal::print_status(&format!("Next, {purpose}: add {option} to this command\n"));
+    terminal::print_status(&format!("Next, {purpose}: repeat this command with {option}\n"));
 }
 
 /// Returns a path as an argument of such a command.

@@ -91,8 +91,9 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let Some(small) = search(args, &run, &results)? else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
-            false => "the failure could not be reproduced from the run's recorded faults",
+            false => "the failure has not come back in these tries of the run's recorded faults",
         });
+        next_step::suggest_option("try harder", "more --tries and a longer --budget");
         return Ok(Exit::Unknown);
     };
 

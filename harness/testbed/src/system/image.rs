@@ -128,7 +128,8 @@ impl System {
             {
                 return Err(self.unusable(format!(
                     "Grudge builds no images, and no engine has {image}: run `{build}`, or let `image` name an archive \
-                     that `docker save` has written"
+                     that `docker save` has written. Without an image, a service runs this machine's programs: see \
+                     docs/compose.md"
                 )));
             }
         }

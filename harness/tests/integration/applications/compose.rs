@@ -177,6 +177,13 @@ fn init_writes_what_a_compose_file_lacks() {
     project.expect("init compose.yaml --protocol redis", 0, &["written: compose.grudge.yaml", "The system runs"]);
 }
 
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn init_simulates_an_application_with_a_secret() {
+    let Some(project) = beside_redis("\n    environment: { DB_PASSWORD: only-for-this-test }") else { return };
+    project.expect("init compose.yaml", 0, &["It also runs in simulation"]);
+}
+
 /// Copies the example of the manual, with these mistakes.
 fn shop(mistakes: &str) -> Option<Project> {
     let import = Command::new("/usr/bin/python3").args(["-Ic", "import flask, psycopg2, redis, waitress"]).output();

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{SERVER, ZooTest, step};
+use crate::binary::{command, printed};
 
 /// Two groups, which the second and the fourth node lead.
 const GROUPS: &str = "
@@ -72,6 +73,22 @@ fn a_follower_that_only_refuses_is_not_accused() {
     let Some(test) = ZooTest::new(&format!("exec {SERVER} refusing"), &[], "") else { return };
     let printed = test.run_with(&["--nodes", "2", "--faults", "none", "--recovery", "5s"], 2);
     assert!(printed.contains("`not-leader`"), "{printed}");
+}
+
+#[test]
+fn init_says_why_the_answer_of_a_follower_is_not_recognized() {
+    let Some(test) = ZooTest::new("", &[], "") else { return };
+    let system = "name = 'zoo'
+        command = ['python3', '{here}/server.py', '{ip}', '{data}', 'refusing']
+        client-port = 8000
+        nodes.usual = 2
+        http.read = { request = 'GET /{key}', absent = [{ status = 404 }] }
+        http.write = { request = 'PUT /{key}', body = '{value}' }
+        http.not-leader = [{ is = 'no leader' }]";
+    std::fs::write(test.folder.path().join("zoo.toml"), system).expect("a temporary file");
+
+    let said = printed(&command(test.folder.path(), "init zoo.toml").output().expect("the binary was built"));
+    assert!(said.contains("No entry of `not-leader` matches this"), "{said}");
 }
 
 #[test]

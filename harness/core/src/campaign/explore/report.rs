@@ -104,6 +104,11 @@ impl SearchReport {
         Some(Path::new(small.as_ref().map_or(&signs[0].run, |small| &small.run)))
     }
 
+    /// Returns true if it has run on real processes since the simulation had failed.
+    pub(crate) fn has_fallen_back(&self) -> bool {
+        self.not_simulated.is_some()
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         match self.doubt {
             _ if !self.defects.is_empty() => Exit::Invalid,

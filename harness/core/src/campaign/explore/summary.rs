@@ -125,7 +125,7 @@ impl SearchReport {
             ("requests that no worker has sent with success", &outlook.requests_not_sent),
             ("faults never injected", &outlook.faults_not_injected),
             ("failpoints never reached", &outlook.failpoints_not_reached),
-            ("cues never hit", &outlook.cues_not_hit),
+            ("cues at which no fault was injected", &outlook.cues_not_hit),
         ];
         for (title, all) in gaps {
             if !all.is_empty() {

@@ -7,6 +7,8 @@ use grudge_testbed::system::System;
 use grudge_workloads::client::Leader;
 use grudge_workloads::client::http::{HttpBinding, ResponseMatcher};
 
+use crate::run::runner::caveats::is_unreadable;
+
 /// The most errors that are shown with their exchanges.
 const MAX_SAMPLES: usize = 3;
 
@@ -63,9 +65,22 @@ pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String>
         let ErrorSample { f, error, count, exchanges, .. } = sample;
         lines.push(format!("{} of `{f}` ended with {error}, first this one:", counted(*count, "call")));
         lines.extend(exchanges::transcript(exchanges).lines().map(|line| format!("  {line}")));
-        lines.extend(system.http.as_ref().and_then(|http| expected_answers(http, f)));
 
-        if is_refused_read(sample) && system.http.as_ref().is_some_and(|http| http.read.absent.is_empty()) {
+        let Some(http) = &system.http else { continue };
+        if is_of_follower(sample) {
+            lines.push(on_follower(http));
+            continue;
+        }
+        if is_unreadable(error) {
+            lines.push(
+                "  That is no number. If the value is a part of it, say which in `read`: `value = \"/value\"`."
+                    .to_owned(),
+            );
+            continue;
+        }
+
+        lines.extend(expected_answers(http, f));
+        if is_refused_read(sample) && http.read.absent.is_empty() {
             lines.push(
                 "  If this means that the key does not exist, list it in `read`, as in `absent = [{ status = 404 }]`. \
                  Otherwise a lost value is taken for a failed read."
@@ -74,6 +89,22 @@ pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String>
         }
     }
     lines
+}
+
+/// Returns true if a node has refused a call with an answer that speaks of a leader.
+pub(super) fn is_of_follower(sample: &ErrorSample) -> bool {
+    let mut answers = sample.exchanges.iter().filter_map(|exchange| exchange.answer.as_deref());
+    sample.error.starts_with("http-") && answers.any(|answer| answer.to_lowercase().contains("leader"))
+}
+
+fn on_follower(http: &HttpBinding) -> String {
+    let advice = match http.not_leader.is_empty() {
+        true => "If a follower answers so without doing anything, say that in [http]",
+        false => {
+            "No entry of `not-leader` matches this. `is` is the whole body, unless `pointer` selects a part of JSON"
+        }
+    };
+    format!("  {advice}, as in `not-leader = [{{ status = 503, pointer = \"/error\", is = \"not leader\" }}]`.")
 }
 
 /// Returns true for a read that an HTTP server has refused. Without faults, it has most likely found no key.

@@ -6,11 +6,18 @@ use grudge_checkers::history::{Event, Kind, Process};
 use grudge_testbed::console::names::listed;
 use grudge_workloads::operation::is_timeout;
 
+use super::caveats::is_unreadable;
 use super::core::UnrecoveredWorker;
 use super::refusal;
 
 /// Returns the reason why these workers prove nothing, if only one node serves, as before any fault had an effect.
 pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], workers: usize) -> Option<String> {
+    // A node whose answers the client cannot read does serve.
+    let is_served = |worker: &UnrecoveredWorker| {
+        worker.errors.last().and_then(|last| last.split_once(' ')).is_some_and(|(_, error)| is_unreadable(error))
+    };
+    let unrecovered = &Vec::from_iter(unrecovered.iter().filter(|worker| !is_served(worker)).cloned());
+
     let error = refusal::persisting_error(unrecovered).filter(|error| !is_timeout(error))?;
     let has_error = |event: &&Event| event.kind != Kind::Invoke && event.error.as_deref() == Some(error);
     let f = &events.iter().rfind(has_error)?.f;
@@ -30,9 +37,9 @@ pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], worker
 
     (!refusing.is_empty() && !refusing.contains(&leader)).then(|| {
         format!(
-            "from the beginning, {leader} served `{f}` and {} refused it with {error}, so recovery was not checked. If \
-             followers refuse by design, the client has to look for the leader: with `[http]`, list their answer under \
-             `not-leader`",
+            "recovery was not checked, since followers seem to refuse requests: from the beginning, only {leader} served \
+             `{f}`, and {} answered {error}\n  The client has to look for the leader. With `[http]`, list that answer under \
+             `not-leader`.",
             listed(&refusing)
         )
     })

@@ -41,7 +41,7 @@ impl ComposeService {
             && !(self.stores.is_empty() && self.role.volumes.is_empty() && self.role.mounts.is_empty())
         {
             return Err(keys.error(format!(
-                "`{}` has no image in which to mount anything. {}",
+                "`{}` has no image in which to mount anything; its data can lie in `{{data}}`, see docs/compose.md. {}",
                 self.name,
                 advice("volumes")
             )));

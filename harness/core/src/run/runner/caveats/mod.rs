@@ -10,7 +10,8 @@ use std::time::Duration;
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::CheckRecord;
 
-pub(super) use self::answers::{AnswerTally, is_unreadable};
+pub(super) use self::answers::AnswerTally;
+pub(crate) use self::answers::is_unreadable;
 use grudge_testbed::fault::{FaultKind, Preparation};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::TestSpec;
