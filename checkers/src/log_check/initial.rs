@@ -94,7 +94,8 @@ pub(super) fn doubt(
 pub(super) fn note_on_writes(log: &OperationLog, shown: &[OpId]) -> Option<String> {
     let has_earlier_write = shown.iter().any(|op| *op as usize >= log.operation_count());
     has_earlier_write.then(|| {
-        "a write without a row stands for a value that the key may have had when the log began; it had only one"
+        "a write without a row stands for the value that the key had at first, and it had only one; if a file with \
+         writes is missing, add that"
             .to_owned()
     })
 }

@@ -143,6 +143,12 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     if !uses_clocks && (skew > 0 || request.finds_skew) {
         judgement.notes.push(format!("`{}` does not compare the times of different clients", criterion.name()));
     }
+    if let Some(name) = log.namesake().filter(|_| criterion.profile().order == OrderUse::Clients) {
+        judgement.notes.push(format!(
+            "warning: `{name}` was taken for another client in each file, so its calls were not compared across files; \
+             if it is the same, add `shared-clients = true` to the mapping"
+        ));
+    }
     judgement.notes.extend(criterion.warnings(&request.request.assumptions));
 
     Ok(JudgedLog {

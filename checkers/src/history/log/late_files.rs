@@ -18,6 +18,18 @@ struct Period<'l> {
     operations: usize,
 }
 
+impl Period<'_> {
+    fn overlaps(&self, other: &Period<'_>) -> bool {
+        self.first < other.last && other.first < self.last
+    }
+
+    /// Returns true if a silence between these times is not notable for this file.
+    fn is_near(&self, one: i64, other: i64) -> bool {
+        let pace = (self.last - self.first) / self.operations as i64;
+        (one - other).abs() <= pace.saturating_mul(NOTABLE_OPERATIONS)
+    }
+}
+
 impl OperationLog {
     /// Names a file that begins much later or ends much earlier than another, if there is one.
     pub(crate) fn note_on_late_file(&self) -> Option<String> {
@@ -25,22 +37,30 @@ impl OperationLog {
         let earliest = periods.iter().min_by_key(|period| period.first)?;
         let latest = periods.iter().max_by_key(|period| period.last)?;
 
-        // Rotated files follow one another, so each is compared only with those that run beside it.
-        let note = |period: &Period<'_>, gap: i64, verb: &str, side: &str, other: &Period<'_>| {
-            let pace = (period.last - period.first) / period.operations as i64;
-            let is_beside = period.first < other.last && other.first < period.last;
-            let time = Duration::from_nanos(gap.unsigned_abs());
-            (is_beside && gap > pace.saturating_mul(NOTABLE_OPERATIONS)).then(|| {
-                format!(
-                    "warning: {} {verb} {time:.1?} {side} {}; if it lacks writes of that time, they may explain this",
-                    period.name, other.name
-                )
-            })
+        // A file that was rotated has another just before or after it.
+        let is_late = |it: &&Period<'_>| {
+            let has_predecessor =
+                periods.iter().any(|other| other.first < it.first && it.is_near(it.first, other.last));
+            it.overlaps(earliest) && !it.is_near(it.first, earliest.first) && !has_predecessor
+        };
+        let is_early = |it: &&Period<'_>| {
+            let has_successor = periods.iter().any(|other| other.last > it.last && it.is_near(it.last, other.first));
+            it.overlaps(latest) && !it.is_near(it.last, latest.last) && !has_successor
         };
 
-        let late = periods.iter().find_map(|it| note(it, it.first - earliest.first, "begins", "after", earliest));
-        let early = || periods.iter().find_map(|it| note(it, latest.last - it.last, "ends", "before", latest));
-        late.or_else(early).or_else(|| apart(earliest, &periods))
+        let late = periods
+            .iter()
+            .find(is_late)
+            .map(|it| format!("{} begins {:.1?} after {}", it.name, between(it.first, earliest.first), earliest.name));
+        let early = periods
+            .iter()
+            .find(is_early)
+            .map(|it| format!("{} ends {:.1?} before {}", it.name, between(it.last, latest.last), latest.name));
+
+        match late.or(early) {
+            Some(fact) => Some(format!("warning: {fact}; if it lacks writes of that time, they may explain this")),
+            None => apart(earliest, &periods),
+        }
     }
 
     fn period<'l>(&self, file: &'l FileInfo) -> Option<Period<'l>> {
@@ -58,12 +78,15 @@ fn apart(earliest: &Period<'_>, periods: &[Period<'_>]) -> Option<String> {
     let others = periods.iter().filter(|period| !std::ptr::eq(*period, earliest));
     let next = others.min_by_key(|period| period.first)?;
 
-    let gap = next.first - earliest.last;
-    let time = Duration::from_nanos(gap.unsigned_abs());
-    (gap > earliest.last - earliest.first).then(|| {
+    let time = between(next.first, earliest.last);
+    (next.first - earliest.last > earliest.last - earliest.first).then(|| {
         format!(
             "warning: {} begins {time:.1?} after {} has ended; do their times have the same time zone?",
             next.name, earliest.name
         )
     })
+}
+
+fn between(one: i64, other: i64) -> Duration {
+    Duration::from_nanos(one.abs_diff(other))
 }

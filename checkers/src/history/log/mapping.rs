@@ -45,7 +45,7 @@ pub struct Mapping {
     /// The unit of durations.
     #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub duration_unit: Option<TimeUnit>,
-    /// True if a name means the same client in all files, as in rotated logs.
+    /// True if a name means the same client in all files, as in rotated logs, or if a customer calls several hosts.
     ///
     /// By default each file has its own clients.
     pub shared_clients: bool,

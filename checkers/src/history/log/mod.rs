@@ -240,6 +240,11 @@ impl OperationLog {
         Some(file.map_or_else(|| name.clone(), |file| format!("{name} of {}", self.files[file].name)))
     }
 
+    /// Returns a name that was taken for different clients in different files, if there is one.
+    pub(crate) fn namesake(&self) -> Option<&str> {
+        self.clients.iter().find(|client| client.file.is_some()).map(|client| client.name.as_str())
+    }
+
     /// Gives an event the name of the client of an operation, unless that is the number of its process.
     pub(crate) fn name_client(&self, op: OpId, event: &mut Event) {
         if let Some(name) = self.client_name(self.op(op).client).filter(|name| *name != event.process.to_string()) {

@@ -47,28 +47,38 @@ fn a_counterexample_names_clients_and_lines() {
     assert_says(&said, "invalid", "could differ by 30ns");
 }
 
-/// Judges a file with a read of a value that nobody wrote, and another. Each has a write every 10 ns of its period.
-fn beside(first: std::ops::Range<u64>, second: std::ops::Range<u64>) -> String {
-    let file = |client: &str, times: std::ops::Range<u64>| {
-        let rows = times.step_by(10).map(|at| format!("{client},ok,write,\"\"\"{client}{at}\"\"\",{at},{}\n", at + 1));
+/// Judges files that have a write every 10 ns of their periods. The first also reads a value that nobody wrote.
+fn of_periods(periods: &[std::ops::Range<u64>]) -> String {
+    let file = |(client, times): (usize, &std::ops::Range<u64>)| {
+        let rows = times.clone().step_by(10).map(|at| format!("{client},ok,write,1{client}{at},{at},{}\n", at + 1));
         HEADER.to_owned() + &String::from_iter(rows)
     };
-    said(&judge(&[&(file("a", first) + "c,ok,read,7,500,501\n"), &file("b", second)], &request(None, 0)))
+
+    let mut files = Vec::from_iter(periods.iter().enumerate().map(file));
+    files[0] += "reader,ok,read,7,500,501\n";
+    said(&judge(&Vec::from_iter(files.iter().map(String::as_str)), &request(None, 0)))
 }
 
 #[test]
 fn a_violation_names_a_file_that_may_lack_writes() {
-    assert_says(&beside(0..1000, 400..1000), "invalid", "2.log begins 400.0ns after 1.log");
-    assert_says(&beside(0..1000, 0..600), "invalid", "2.log ends 400.0ns before 1.log");
-    assert_says(&beside(0..1000, 9000..9900), "invalid", "time zone");
+    assert_says(&of_periods(&[0..1000, 400..1000]), "invalid", "2.log begins 400.0ns after 1.log");
+    assert_says(&of_periods(&[0..1000, 0..600]), "invalid", "2.log ends 400.0ns before 1.log");
+    assert_says(&of_periods(&[0..1000, 9000..9900]), "invalid", "time zone");
 }
 
 #[test]
-fn files_that_run_side_by_side_or_follow_one_another_get_no_warning() {
-    for second in [30..970, 1000..2000] {
-        let said = beside(0..1000, second);
+fn files_that_run_side_by_side_or_were_rotated_get_no_warning() {
+    for periods in [&[0..1000, 30..970][..], &[0..1000, 1000..2000], &[0..1000, 0..400, 400..1000]] {
+        let said = of_periods(periods);
         assert!(said.starts_with("invalid") && !said.contains("warning"), "{said}");
     }
+}
+
+#[test]
+fn a_level_that_goes_by_clients_warns_of_a_name_in_two_files() {
+    let files = [format!("{HEADER}ann,ok,write,1,0,10\n"), format!("{HEADER}ann,ok,read,,20,30\n")];
+    let said = said(&judge(&[&files[0], &files[1]], &request(Some("read-your-writes"), 0)));
+    assert_says(&said, "valid", "`shared-clients = true`");
 }
 
 #[test]

@@ -97,9 +97,9 @@ fn a_proposal_finds_the_results_of_reads_in_a_column_of_any_name() {
 
 #[test]
 fn a_proposal_leaves_out_records_that_are_no_requests() {
-    let log = r#"{"ts": 0, "msg": "listening"}
-{"ts": 1, "took": 1, "req": {"method": "PUT", "url": "/a", "body": "x"}, "res": {"status": 204}}
-{"ts": 3, "took": 1, "req": {"method": "GET", "url": "/a"}, "res": {"status": 200, "body": "x"}}
+    let log = r#"{"ts": "2026-05-04T08:00:00Z", "msg": "listening"}
+{"ts": "2026-05-04T08:00:01Z", "took": 1, "req": {"method": "PUT", "url": "/a", "body": "x"}, "res": {"status": 204}}
+{"ts": "2026-05-04T08:00:03Z", "took": 1, "req": {"method": "GET", "url": "/a"}, "res": {"status": 200, "body": "x"}}
 "#;
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
     assert!(refusal.contains("2 operations") && refusal.contains("alone is valid"), "{refusal}");
@@ -109,7 +109,11 @@ fn a_proposal_leaves_out_records_that_are_no_requests() {
 fn a_violation_comes_with_a_doubt_if_a_start_may_be_an_end() {
     let folder = folder();
     for (column, has_doubt) in [("logged", true), ("started", false)] {
-        let mapping = write_file(&folder, "mapping.toml", &format!("columns.start = '{column}'"));
+        let mapping = write_file(
+            &folder,
+            "mapping.toml",
+            &format!("columns.start = '{column}'\ntime-unit = 'ms'\nduration-unit = 'ms'"),
+        );
         let log = format!("{column},duration,type,f,value\n10,1,ok,read,7\n20,15,ok,write,7\n");
 
         let output = check_piped(&["-", "--mapping", path(&mapping)], log.as_bytes());

@@ -23,7 +23,7 @@ const NAMES: [(Field, &[&str]); 10] = [
         &["responsebody", "respbody", "resbody", "result", "output", "reply", "response", "answer", "returned", "got"],
     ),
     (Field::Key, &["key", "path", "object", "url", "uri", "resource", "target"]),
-    (Field::Process, &["client", "process", "session", "thread", "worker", "host", "instance"]),
+    (Field::Process, &["client", "process", "session", "thread", "worker", "customer", "userid", "host", "instance"]),
     (Field::Value, &["value", "body", "etag"]),
 ];
 
