@@ -25,7 +25,7 @@ mod yaml;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{NO_PORT, NodeRole, System};
 use crate::store::json;
@@ -126,11 +126,14 @@ fn choose_clients(settings: &mut Node, services: &mut [ComposeService]) -> Resul
     first_port.ok_or_else(|| settings.error(format!("`clients` must name the services that clients call: {known}")))
 }
 
-/// Replaces keys of a description by those that the user has written.
+/// Replaces keys of a description by those that the user has written. Variables are added, as Compose merges them.
 fn with_settings(mut description: Value, settings: &Node) -> Result<Value, String> {
-    let written: Map<String, Value> =
-        settings.entries()?.iter().map(|(key, node)| (key.clone(), node.to_json())).collect();
-    description.as_object_mut().expect("a description is a table").extend(written);
+    for (key, node) in settings.entries()? {
+        match (&mut description[key.as_str()], node.to_json()) {
+            (Value::Object(variables), Value::Object(added)) if key == "environment" => variables.extend(added),
+            (derived, written) => *derived = written,
+        }
+    }
     Ok(description)
 }
 

@@ -25,6 +25,13 @@ fn variables_of(role: &NodeRole) -> Vec<String> {
 }
 
 #[test]
+fn the_settings_of_a_service_add_to_its_variables() {
+    let web = "web: { image: web, environment: { A: a, B: b }, x-grudge: { environment: { B: '{data}', C: c } } }";
+    let system = read(web, &[]).expect("it is valid");
+    assert_eq!(variables_of(&system.roles[0]), ["A=a", "B={data}", "C=c"]);
+}
+
+#[test]
 fn variables_are_interpolated_as_by_a_shell() {
     let variables = [("A", "a"), ("EMPTY", "")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let table = [
