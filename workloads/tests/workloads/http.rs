@@ -274,9 +274,9 @@ async fn write_among(nodes: &[Option<Action<Response>>]) -> (Outcome, usize) {
     }
 
     let api = json!({
-        "not-leader": [{ "status": 503, "is": "follower" }],
+        "not-leader": [{ "status": 503 }],
         "read": { "request": "GET /kv/{key}" },
-        "write": { "request": "PUT /kv/{key}", "body": "{value}" },
+        "write": { "request": "PUT /kv/{key}", "body": "{value}", "unknown": [{ "is": "deposed" }] },
     });
     let api = Arc::new(serde_json::from_value(api).expect("a description"));
     let clients = connect("register", ClientBinding::Http(api, Asks::default())).expect("registers are described");
@@ -301,7 +301,8 @@ async fn a_write_that_only_followers_get_has_failed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_may_have_taken_effect_goes_to_no_further_node() {
-    for doubtful in [Action::Cut, Action::Reply(Response { status: 503, body: "timeout" })] {
+    let reply = |status, body| Action::Reply(Response { status, body });
+    for doubtful in [Action::Cut, reply(500, ""), reply(503, "deposed")] {
         let (outcome, requests) = write_among(&[FOLLOWER, Some(doubtful), Some(Action::Answer)]).await;
         assert!(matches!(outcome, Outcome::Info { .. }), "{outcome:?}");
         assert_eq!(requests, 2);

@@ -81,10 +81,7 @@ pub(super) fn run(args: &BisectArgs) -> Result<Exit, Failure> {
         terminal::print_json(&report)?;
     } else {
         terminal::print(&summary(&report));
-        super::next_step::suggest(
-            "look at the runs in a browser",
-            &format!("serve --store {}", super::next_step::argument(&args.store)),
-        );
+        super::next_step::suggest_browsing(&args.store);
     }
     Ok(if matches!(report.answer, Answer::Unknown { .. }) { Exit::Unknown } else { Exit::Valid })
 }

@@ -187,6 +187,7 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let _status = StatusLine::new("trying the system without faults");
 
     let usual = TestSpec::usual(for_trial(system), None, fresh_seed(), BackendKind::Processes);
+    let usual_recovery = usual.recovery;
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
 
     let mut lab = Lab::clusters(1, store);
@@ -197,6 +198,12 @@ fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
     let has_wrong_answer = Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness);
     if has_timeouts(&results) && !has_wrong_answer {
         return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
+    }
+
+    // The last phase of a plan may wait for the application to work off a backlog.
+    let has_stalled = !has_wrong_answer && matches!(results.verdict, Verdict::Invalid { .. });
+    if has_stalled && trial.workload == planned::NAME && results.total().ok > 0 {
+        return run(TestSpec { recovery: usual_recovery, ..trial });
     }
     Ok(results)
 }
@@ -242,6 +249,10 @@ fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
         },
         Err(failure) => failure.to_string(),
     };
+
+    if interrupt::requested() {
+        return format!("Its simulation was interrupted; the logs of its nodes are below {}.", store.display());
+    }
     format!("It does not run in simulation: {obstacle}")
 }
 
@@ -278,7 +289,7 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
     let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {
         Verdict::Valid => return (Exit::Valid, served + &errors),
-        _ if samples.iter().any(advice::is_of_follower) => "",
+        _ if samples.iter().any(|sample| advice::follower_entry(sample).is_some()) => "",
         Verdict::Invalid { .. } if results.spec.nodes > 1 && system.fixed_size().is_none() => {
             " Do the nodes know each other, by {peers}?"
         }

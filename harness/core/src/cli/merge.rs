@@ -123,10 +123,7 @@ impl SuiteOutput {
 
         terminal::print(&if self.json { report.to_json()? } else { table::text(report, folder) });
         if !self.json {
-            next_step::suggest(
-                "look at the runs in a browser",
-                &format!("serve --store {}", next_step::argument(&self.store)),
-            );
+            next_step::suggest_browsing(&self.store);
         }
         Ok(report.exit())
     }

@@ -50,6 +50,10 @@ pub(super) fn suggest_bug_report(run: &Path) {
     suggest("write a bug report", &format!("report {} --markdown", argument(run)));
 }
 
+pub(super) fn suggest_browsing(store: &Path) {
+    suggest("look at the runs in a browser", &format!("serve --store {}", argument(store)));
+}
+
 /// Suggests what follows many seeds, if one has failed.
 pub(super) fn after_series(results: &SeriesResults) {
     let mut failed = results.runs.iter().filter(|run| matches!(run.verdict, Verdict::Invalid { .. }));

@@ -31,6 +31,7 @@ write = { request = "PUT /{key}", body = "{value}" }
 # With a way to ask for the leader, faults can aim at it.
 # [leader]
 # request = "GET /role"
+# pointer = "/role"  # if the answer is JSON
 # is = "leader"
 "#;
 

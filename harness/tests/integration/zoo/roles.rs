@@ -89,6 +89,7 @@ fn init_says_why_the_answer_of_a_follower_is_not_recognized() {
 
     let said = printed(&command(test.folder.path(), "init zoo.toml").output().expect("the binary was built"));
     assert!(said.contains("No entry of `not-leader` matches this"), "{said}");
+    assert!(said.contains(r#"not-leader = [{ status = 503, is = "not the leader" }]"#), "{said}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::api::{Call, HttpBinding};
 use super::line::Placeholders;
+use super::matcher::ResponseMatcher;
 use super::outcome::{RegisterAnswer, meaning};
 use super::session::{HttpResponse, Redirects, Session};
 use super::value::held;
@@ -72,7 +73,7 @@ impl HttpRegister {
         let redirects = if self.api.follow_redirects { Redirects::Follow } else { Redirects::Ignore };
         let mut answer = session.step(effect, request, redirects).await?;
 
-        if self.is_of_follower(&answer) {
+        if self.is_of_follower(call, &answer) {
             let Some(of_leader) = self.look_for_leader(session, call, effect, values).await? else {
                 session.note_refusal(&answer.body);
                 return Err(RequestError::Rejected(NO_LEADER.to_owned()));
@@ -104,7 +105,7 @@ impl HttpRegister {
 
         for address in others {
             let answer = session.step_at(address, effect, request_to(address, call, values)?).await?;
-            if let Some(answer) = answer.filter(|answer| !self.is_of_follower(answer)) {
+            if let Some(answer) = answer.filter(|answer| !self.is_of_follower(call, answer)) {
                 self.last_leader = Some(address);
                 return Ok(Some(answer));
             }
@@ -112,8 +113,10 @@ impl HttpRegister {
         Ok(None)
     }
 
-    fn is_of_follower(&self, answer: &HttpResponse) -> bool {
-        self.api.not_leader.iter().any(|matcher| matcher.matches(answer))
+    /// An answer that is also listed as unknown does not count, since the call may then have taken effect.
+    fn is_of_follower(&self, call: &Call, answer: &HttpResponse) -> bool {
+        let matches_any = |matchers: &[ResponseMatcher]| matchers.iter().any(|matcher| matcher.matches(answer));
+        matches_any(&self.api.not_leader) && !matches_any(&call.unknown)
     }
 }
 

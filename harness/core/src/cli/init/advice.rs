@@ -6,6 +6,7 @@ use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::System;
 use grudge_workloads::client::Leader;
 use grudge_workloads::client::http::{HttpBinding, ResponseMatcher};
+use serde_json::Value;
 
 use crate::run::runner::caveats::is_unreadable;
 
@@ -49,7 +50,7 @@ pub(super) fn on_start(system: &System, error: &str) -> String {
 fn on_leader(leader: &Leader) -> String {
     let place = match leader.pointer.as_str() {
         _ if leader.by_status => " as its status".to_owned(),
-        "" => String::new(),
+        "" => " as its whole answer (`pointer = \"/role\"` selects a part of JSON)".to_owned(),
         pointer => format!(" at {pointer}"),
     };
     let others = leader.follows.as_ref().map(|follows| format!(", and the others {follows}")).unwrap_or_default();
@@ -67,8 +68,8 @@ pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String>
         lines.extend(exchanges::transcript(exchanges).lines().map(|line| format!("  {line}")));
 
         let Some(http) = &system.http else { continue };
-        if is_of_follower(sample) {
-            lines.push(on_follower(http));
+        if let Some(entry) = follower_entry(sample) {
+            lines.push(on_follower(http, &entry));
             continue;
         }
         if is_unreadable(error) {
@@ -91,20 +92,33 @@ pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String>
     lines
 }
 
-/// Returns true if a node has refused a call with an answer that speaks of a leader.
-pub(super) fn is_of_follower(sample: &ErrorSample) -> bool {
-    let mut answers = sample.exchanges.iter().filter_map(|exchange| exchange.answer.as_deref());
-    sample.error.starts_with("http-") && answers.any(|answer| answer.to_lowercase().contains("leader"))
+/// Returns an entry of `not-leader` for the answer with which a node has refused a call, if that speaks of a leader.
+pub(super) fn follower_entry(sample: &ErrorSample) -> Option<ResponseMatcher> {
+    let status = Some(sample.error.strip_prefix("http-")?.parse().ok()?);
+    let answer = sample.exchanges.last()?.answer.as_deref()?;
+    let speaks_of_leader = |text: &str| text.to_lowercase().contains("leader");
+    if !speaks_of_leader(answer) {
+        return None;
+    }
+
+    // Words with a number in them name the leader, and are not the same in the next answer.
+    let is_telling = |text: &str| speaks_of_leader(text) && !text.contains(|c: char| c.is_ascii_digit());
+    let body = answer.split_once("\n\n").map_or("", |(_, body)| body.trim_end());
+
+    let words = match serde_json::from_slice::<Value>(body.as_bytes()) {
+        Ok(Value::Object(members)) => {
+            let telling = members.into_iter().find(|(_, value)| value.as_str().is_some_and(is_telling));
+            telling.map(|(name, value)| (format!("/{name}"), value))
+        }
+        _ => is_telling(body).then(|| (String::new(), body.into())),
+    };
+    let (pointer, is) = words.unzip();
+    Some(ResponseMatcher { status, pointer: pointer.unwrap_or_default(), is })
 }
 
-fn on_follower(http: &HttpBinding) -> String {
-    let advice = match http.not_leader.is_empty() {
-        true => "If a follower answers so without doing anything, say that in [http]",
-        false => {
-            "No entry of `not-leader` matches this. `is` is the whole body, unless `pointer` selects a part of JSON"
-        }
-    };
-    format!("  {advice}, as in `not-leader = [{{ status = 503, pointer = \"/error\", is = \"not leader\" }}]`.")
+fn on_follower(http: &HttpBinding, entry: &ResponseMatcher) -> String {
+    let lack = if http.not_leader.is_empty() { "" } else { "No entry of `not-leader` matches this. " };
+    format!("  {lack}If a follower answers so, and has done nothing, add to [http]: not-leader = [{entry}]")
 }
 
 /// Returns true for a read that an HTTP server has refused. Without faults, it has most likely found no key.

@@ -18,7 +18,7 @@ pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], worker
     };
     let unrecovered = &Vec::from_iter(unrecovered.iter().filter(|worker| !is_served(worker)).cloned());
 
-    let error = refusal::persisting_error(unrecovered).filter(|error| !is_timeout(error))?;
+    let error = refusal::persisting_error(unrecovered).filter(|error| may_be_of_follower(error))?;
     let has_error = |event: &&Event| event.kind != Kind::Invoke && event.error.as_deref() == Some(error);
     let f = &events.iter().rfind(has_error)?.f;
 
@@ -37,12 +37,17 @@ pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], worker
 
     (!refusing.is_empty() && !refusing.contains(&leader)).then(|| {
         format!(
-            "recovery was not checked, since followers seem to refuse requests: from the beginning, only {leader} served \
-             `{f}`, and {} answered {error}\n  The client has to look for the leader. With `[http]`, list that answer under \
-             `not-leader`.",
+            "recovery was not checked, since followers seem to refuse requests: from the beginning, only {leader} \
+             served `{f}`, and {} answered {error}\n  The client has to look for the leader. With `[http]`, list that \
+             answer under `not-leader`.",
             listed(&refusing)
         )
     })
+}
+
+/// A follower gives an answer. A node that cannot be reached, or that hangs, has no such excuse.
+fn may_be_of_follower(error: &str) -> bool {
+    (error.starts_with("http-") || error.to_lowercase().contains("leader")) && !is_timeout(error)
 }
 
 fn nodes<'e>(events: impl Iterator<Item = &'e Event>) -> Vec<&'e str> {

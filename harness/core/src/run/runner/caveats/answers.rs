@@ -137,7 +137,10 @@ impl AnswerTally {
         let (error, _) = self.errors.iter().max_by_key(|(_, count)| **count)?;
         let advice = match is_timeout(error) {
             true => "shorter faults, a longer --timeout or a lower --concurrency may help",
-            false => "if that error means that nothing was changed, let the client report a failure",
+            false => {
+                "if that error means that nothing was changed, let the client report a failure (in [http]: `failed` or \
+                 `not-leader`)"
+            }
         };
         let sentence = format!(
             "{unknown} of {updates} updates ({}%) have ended as `info`, mostly with {}, and {succeeded} have succeeded; \
