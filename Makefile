@@ -14,7 +14,7 @@
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
 # make install     the release binary into ~/.cargo/bin
 # make package     target/package/: a static binary and all that belongs to it, as an archive, a wheel and a Debian package
-# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: half an hour, as root;
+# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: 20 minutes, as root;
 #                  needs PORCUPINE=CHECKOUT and `go`; ONLY=logs for one
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
