@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 use serde_json::Value;
 
 use crate::checker::Checker;
-use crate::history::{Event, Kind, Process};
+use crate::history::{Event, Kind};
 use crate::verdict::Witness;
 pub use periods::Band;
 use repairs::Repairs;
@@ -80,9 +80,8 @@ pub fn with_bands(witness: &Witness, checker: Option<Checker>, bands: &[Band]) -
     let checker = checker.filter(|checker| matches!(checker, Checker::Linearizable(_)));
     let repairs =
         checker.map(|checker| Repairs::of(&witness.events.iter().cloned().collect(), checker)).unwrap_or_default();
-    let (processes, bars) = bars(&witness.events);
-    let names: Vec<String> = processes.iter().map(|process| format!("process {process}")).collect();
-    let left = MARGIN + LETTER * (names.iter().map(String::len).max().unwrap_or(0) + 2);
+    let (names, bars) = bars(&witness.events);
+    let left = MARGIN + LETTER * (names.iter().map(|name| name.chars().count()).max().unwrap_or(0) + 2);
     let mut drawing = Drawing {
         events: &witness.events,
         bands,
@@ -100,7 +99,7 @@ pub fn with_bands(witness: &Witness, checker: Option<Checker>, bands: &[Band]) -
     for (row, name) in names.iter().enumerate() {
         let y = drawing.top(row) + LINE;
         let middle = drawing.top(row) + BAR / 2;
-        let _ = writeln!(drawing.svg, r#"<text x="{MARGIN}" y="{y}">{name}</text>"#);
+        let _ = writeln!(drawing.svg, r#"<text x="{MARGIN}" y="{y}">{}</text>"#, escape(name));
         let _ =
             writeln!(drawing.svg, r##"<path d="M{left} {middle}H{width}" stroke="#80868f" stroke-opacity=".15"/>"##);
     }
@@ -234,9 +233,9 @@ impl Drawing<'_> {
     }
 }
 
-/// Returns the processes in the order of their first calls, and the operations. A completion without a call is left
-/// out.
-fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
+/// Returns the names of the processes in the order of their first calls, and the operations. A completion without a
+/// call is left out.
+fn bars(events: &[Event]) -> (Vec<String>, Vec<Bar<'_>>) {
     let mut processes = Vec::new();
     let mut bars = Vec::<Bar<'_>>::new();
     for (column, event) in events.iter().enumerate() {
@@ -245,7 +244,7 @@ fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
             (Kind::Invoke, last) => {
                 let row = last.map_or(processes.len(), |bar| bar.row);
                 if row == processes.len() {
-                    processes.push(event.process);
+                    processes.push(row_name(event));
                 }
                 bars.push(Bar { row, call: column, invoke: event, end: None, gap: None });
             }
@@ -259,6 +258,10 @@ fn bars(events: &[Event]) -> (Vec<Process>, Vec<Bar<'_>>) {
         bars[index].gap = gap::in_read(&bars[index], &bars);
     }
     (processes, bars)
+}
+
+fn row_name(call: &Event) -> String {
+    call.client_name().map_or_else(|| format!("process {}", call.process), |name| cut(name, MAX_BAR_LETTERS))
 }
 
 impl Bar<'_> {
@@ -369,6 +372,17 @@ mod tests {
             panic!("{svg}")
         };
         assert!(first.end < band.start && band.end < second.start && svg.contains("n1 &lt;down&gt;"), "{svg}");
+    }
+
+    #[test]
+    fn a_row_has_the_name_of_its_client() {
+        let mut history = History::default();
+        let read = history.call(24, "read", ());
+        history.ok(read, ());
+        history.events[0].extra.push(("process-name".to_owned(), "<ann>".to_owned()));
+
+        let svg = svg(&Witness { key: None, reason: String::new(), events: history.events });
+        assert!(svg.contains(">&lt;ann&gt;</text>") && !svg.contains("process 24"), "{svg}");
     }
 
     #[test]

@@ -40,6 +40,8 @@ pub(super) struct Visibility {
     pub(super) can_be_wrong: bool,
     /// Names the keys that were read and never written. They may be other spellings of keys that were.
     pub(super) note: Option<String>,
+    /// The number of values that were read and never written, not counting one for each key.
+    pub(super) unexplained_values: usize,
 }
 
 /// Sets the initial values that the log proves.
@@ -55,6 +57,9 @@ pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mu
     let note =
         example.map(|key| format!("keys that were read and never written: {}, such as `{key}`", unwritten.count()));
 
+    let unexplained = |values: &KeyValues| values.proven.difference(&values.written).count().saturating_sub(1);
+    let unexplained_values = keys.values().map(unexplained).sum();
+
     if criterion.profile().order != OrderUse::RealTime {
         assumptions.initial = Some(INITIAL.into());
         for (key, KeyValues { written, found, proven, .. }) in keys {
@@ -63,7 +68,7 @@ pub(super) fn assume(log: &OperationLog, criterion: &Criterion, assumptions: &mu
             assumptions.first_values.extend(first.map(|first| (key, first)));
         }
     }
-    Visibility { can_be_wrong, note }
+    Visibility { can_be_wrong, note, unexplained_values }
 }
 
 /// Returns the reason why a verdict does not stand with unknown initial values.
@@ -88,6 +93,16 @@ pub(super) fn doubt(
         }
         _ => None,
     }
+}
+
+/// Warns of a violation in a log with several values that nobody has written. One alone may well have been invented.
+pub(super) fn warning_of_missing_writes(verdict: &Verdict, unexplained_values: usize) -> Option<String> {
+    (matches!(verdict, Verdict::Invalid { .. }) && unexplained_values > 1).then(|| {
+        format!(
+            "warning: the logs seem to be incomplete: beside one initial value for each key, {unexplained_values} values \
+             were read that no row has written; add the files of all hosts and times before you believe this verdict"
+        )
+    })
 }
 
 /// Explains the writes of a counterexample that no row has, if there are any.

@@ -109,10 +109,12 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let is_of_whole_log = reconsidered.is_none();
     outcome = reconsidered.unwrap_or(outcome);
 
-    if let Some(initial::Visibility { can_be_wrong, note }) = visibility {
+    if let Some(initial::Visibility { can_be_wrong, note, unexplained_values }) = visibility {
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
             outcome = Outcome::of(unknown(reason, &log));
         }
+        let warning = initial::warning_of_missing_writes(&outcome.judgement.verdict, unexplained_values);
+        outcome.judgement.notes.extend(warning);
         outcome.judgement.notes.extend(note);
         outcome.judgement.notes.extend(initial::note_on_writes(&log, &outcome.evidence.shown));
     }

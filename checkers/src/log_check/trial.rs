@@ -168,8 +168,21 @@ impl Trial<'_> {
             return outcome;
         }
 
-        let solved = self.with_solved_clocks(order, bounds);
-        solved.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
+        let decided = self.by_proven_client_order(order, bounds.share(0.2));
+        let decided = decided.or_else(|| self.with_solved_clocks(order, bounds));
+        decided.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
+    }
+
+    /// Looks for a violation between calls of a client that lie further apart than the skew. A checker reports only its
+    /// first violation, so one that is in doubt would hide those.
+    fn by_proven_client_order(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+        if self.criterion.profile().order != OrderUse::Clients {
+            return None;
+        }
+
+        let loose = Timeline::loose(self.log, self.log.ops(), order.skew);
+        let outcome = self.on_timeline(&loose, bounds);
+        (outcome.is_invalid() && self.is_certain(&outcome, &loose, order)).then_some(outcome)
     }
 
     pub(super) fn is_certain(&self, outcome: &Outcome, timeline: &Timeline<'_>, order: &HappenedBefore) -> bool {

@@ -24,3 +24,17 @@ pub fn assert_current(file: &Path, wanted: &str) {
     assert!(is_rewriting(), "{} is older than the code: run this test with {REWRITE}=1", file.display());
     fs::write(file, wanted).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
 }
+
+/// Returns a page in which `generate` has replaced each table that follows a comment such as `<!-- faults -->`. It gets
+/// the words of the comment and the table, and returns none for a table that is not its own.
+pub fn with_tables(page: &str, mut generate: impl FnMut(&str, &str) -> Option<String>) -> String {
+    let mut paragraphs = Vec::from_iter(page.trim_end().split("\n\n").map(str::to_owned));
+
+    for at in 1..paragraphs.len() {
+        let marker = paragraphs[at - 1].strip_prefix("<!-- ").and_then(|rest| rest.strip_suffix(" -->"));
+        if let Some(table) = marker.and_then(|marker| generate(marker, &paragraphs[at])) {
+            paragraphs[at] = table;
+        }
+    }
+    paragraphs.join("\n\n") + "\n"
+}

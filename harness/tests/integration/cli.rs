@@ -142,8 +142,7 @@ fn a_missing_system_is_listed_with_its_install_command() {
     let file = write_file(&folder, "mine.toml", lines);
     let all = text(&grudge(&["list", "systems", path(&file)]).stdout);
     let lines: Vec<Vec<&str>> = all.lines().map(|line| line.split_whitespace().collect()).collect();
-    let mine = lines.iter().position(|words| *words == ["mine", "not", "installed:", "of", "my", "own"]).expect(&all);
-    assert_eq!(lines[mine + 1], ["make", "it"], "{all}");
+    assert_eq!(lines, [&["systems"][..], &["mine", "not", "installed:", "of", "my", "own"], &["make", "it"]]);
 
     let json = grudge(&["list", "systems", path(&file), "--json"]).stdout;
     let json: serde_json::Value = serde_json::from_slice(&json).expect("JSON");
@@ -159,6 +158,7 @@ fn lists_have_all_names_and_no_colour_in_a_pipe() {
         assert!(all.lines().any(|line| line.split_whitespace().next() == Some(name)), "no {name} in {all}");
     }
 
+    assert!(all.contains("Those of `grudge maelstrom`: echo, "), "{all}");
     assert!(!all.contains('\u{1b}'), "no colour in a pipe");
     let json: serde_json::Value = serde_json::from_slice(&grudge(&["list", "bugs", "--json"]).stdout).expect("JSON");
     assert!(json.as_array().is_some_and(|bugs| bugs.iter().any(|bug| bug["name"] == "zab-skip-trunc")), "{json}");

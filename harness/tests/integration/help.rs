@@ -39,6 +39,32 @@ fn the_command_that_a_run_suggests_is_accepted() {
 }
 
 #[test]
+fn a_search_of_the_system_itself_is_suggested_unless_options_have_changed_it() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    for (options, ending) in [("--time 10s", "grudge explore raft\n"), ("--time 10s --nodes 3", "/test.toml\n")] {
+        let said = printed(&command(folder.path(), &format!("sim raft --seed 3 {options}")).output().expect("it runs"));
+        assert!(said.ends_with(ending), "{said}");
+    }
+}
+
+#[test]
+fn the_usual_faults_of_a_test_file_are_those_of_its_world() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let faults = |entries: &str, options: &str| {
+        std::fs::write(
+            folder.path().join("t.toml"),
+            format!("system = 'raft'\ntime = '5s'\nrate = 20\nfaults = {entries}"),
+        )
+        .expect("a file");
+        let output =
+            command(folder.path(), &format!("sim t.toml --seed 1 {options} --json")).output().expect("it runs");
+        let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        results["spec"]["faults"].as_array().unwrap_or_else(|| panic!("{results}")).clone()
+    };
+    assert_eq!(faults("['usual', 'member']", ""), faults("[]", "--faults usual,member"));
+}
+
+#[test]
 fn the_suggestions_lead_from_a_failed_seed_to_a_bug_report() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let suggestion = |line: &str| {

@@ -41,19 +41,33 @@ impl OperationLog {
             return Vec::new();
         }
 
+        let mut edges = Vec::new();
+        for (calls, margin) in self.calls_by_client().filter(|(_, margin)| is_wanted(*margin)) {
+            self.link(&self.in_turn(calls, margin), margin, &mut edges);
+        }
+        edges
+    }
+
+    /// Returns the sorted calls of each client, with its margin.
+    fn calls_by_client(&self) -> impl Iterator<Item = (Vec<Call>, i64)> {
         let mut by_client = vec![Vec::new(); self.clients.len()];
         for (node, op) in (0..).zip(self.nodes()).filter(|(_, op)| op.client != NONE) {
             by_client[op.client as usize].push(node);
         }
 
-        let mut edges = Vec::new();
-        for (client, nodes) in (0..).zip(by_client) {
+        (0..).zip(by_client).map(|(client, nodes)| {
             let margin = self.margins.get(&client).copied().unwrap_or(0);
-            if is_wanted(margin) {
-                self.link(&self.calls_in_turn(&nodes, margin), margin, &mut edges);
-            }
-        }
-        edges
+            let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node, margin)));
+            calls.sort();
+            (calls, margin)
+        })
+    }
+
+    fn call(&self, node: OpId, margin: i64) -> Call {
+        let op = self.node(node);
+        let is_relay_without_end = op.end == LATEST && self.relay(node).is_some();
+        let end = if is_relay_without_end { op.start } else { op.start.max(op.end - margin) };
+        Call { start: op.start, end, node }
     }
 
     /// Returns true if each row of a client begins after the one before it has ended, as in most logs with fine times.
@@ -65,45 +79,35 @@ impl OperationLog {
 
     /// Names the two successive calls of one client that overlap the most, if any do.
     pub(crate) fn overlapping_calls(&self) -> Option<String> {
-        let mut by_client = vec![Vec::new(); self.clients.len()];
-        for (node, op) in self.ops().map(|node| (node, self.op(node))).filter(|(_, op)| op.client != NONE) {
-            by_client[op.client as usize].push(Call { start: op.start, end: op.end, node });
-        }
-        by_client.iter_mut().for_each(|calls| calls.sort());
+        let worst = self.calls_by_client().filter_map(|(mut calls, margin)| {
+            calls.retain(|call| self.relay(call.node).is_none() && self.has_end(call));
+            self.overlaps(&calls, margin).max_by_key(|[earlier, later]| earlier.end - later.start)
+        });
 
-        let pairs = by_client.iter().flat_map(|calls| calls.iter().zip(calls.iter().skip(1)));
-        let overlapping = pairs.filter(|(earlier, later)| self.has_end(earlier) && earlier.end > later.start);
-        let (earlier, later) = overlapping.max_by_key(|(earlier, later)| earlier.end - later.start)?;
+        let [earlier, later] = worst.max_by_key(|[earlier, later]| earlier.end - later.start)?;
         Some(format!("{} and {}", self.place(earlier.node), self.place(later.node)))
     }
 
-    /// Sorts the calls of a client. There are none if two of them overlap.
-    fn calls_in_turn(&self, nodes: &[OpId], margin: i64) -> Vec<Call> {
-        let call = |node: &OpId| {
-            let op = self.node(*node);
-            let is_relay_without_end = op.end == LATEST && self.relay(*node).is_some();
-            Call {
-                start: op.start,
-                end: if is_relay_without_end { op.start } else { op.start.max(op.end - margin) },
-                node: *node,
-            }
-        };
-        let mut calls: Vec<Call> = nodes.iter().map(call).collect();
-        calls.sort();
-
-        // Calls within one coarse step only seem to overlap.
-        let slack = (margin - self.tick()).max(0);
-        let overlap = |calls: &[Call]| {
-            // The end of an operation without an answer is when its client gave up, if the log has that.
-            let timed = calls.iter().filter(|call| call.start < call.end || self.has_end(call));
-            timed.clone().zip(timed.skip(1)).any(|(earlier, later)| earlier.end - slack > later.start)
-        };
+    /// Returns the sorted calls of a client, or none if two of them overlap.
+    fn in_turn(&self, mut calls: Vec<Call>, margin: i64) -> Vec<Call> {
+        let overlap = |calls: &[Call]| self.overlaps(calls, margin).next().is_some();
 
         // A row that is left out may contain several calls, as a parent span does.
         if !self.relays.is_empty() && overlap(&calls) {
             calls.retain(|call| self.relay(call.node).is_none());
         }
         if overlap(&calls) { Vec::new() } else { calls }
+    }
+
+    /// Returns the successive calls that overlap.
+    fn overlaps(&self, calls: &[Call], margin: i64) -> impl Iterator<Item = [Call; 2]> {
+        // Calls within one coarse step only seem to overlap.
+        let slack = (margin - self.tick()).max(0);
+
+        // The end of an operation without an answer is when its client gave up, if the log has that.
+        let timed = calls.iter().filter(|call| call.start < call.end || self.has_end(call));
+        let pairs = timed.clone().zip(timed.skip(1)).map(|(earlier, later)| [*earlier, *later]);
+        pairs.filter(move |[earlier, later]| earlier.end - slack > later.start)
     }
 
     fn has_end(&self, call: &Call) -> bool {

@@ -1,6 +1,7 @@
 //! `grudge init`: writes the file of a system, tries it, and says what is missing.
 
 mod advice;
+mod slowness;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -19,22 +20,19 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::fault::BackendKind;
-use grudge_testbed::finding::{CheckId, Findings};
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
-use grudge_workloads::operation::is_timeout;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
 
+use self::slowness::Slowness;
 use super::next_step::suggest;
 use crate::lab::{Lab, Trial};
 use crate::run::programs;
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
-/// The timeout of a second trial, if calls of the first have timed out.
-const SLOW_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 /// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
 const TRIAL_PATIENCE: Duration = Duration::from_secs(15);
 /// The most trials that wait for a read of a missing key.
@@ -107,9 +105,9 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Unknown);
     }
 
-    let is_slow = trial.as_ref().is_ok_and(|results| results.spec.timeout == SLOW_TIMEOUT && !has_timeouts(results));
+    let slowness = trial.as_ref().ok().and_then(|tried| tried.slowness);
     let (exit, findings) = match trial {
-        Ok(results) => match judge(&system, &results, &store.join(results.spec.name()).join("latest")) {
+        Ok(Tried { results, .. }) => match judge(&system, &results, &store.join(results.spec.name()).join("latest")) {
             (Exit::Valid, findings) => {
                 // The results have the system without its secrets.
                 let trial = TestSpec { system: for_trial(&system), ..results.spec };
@@ -122,12 +120,12 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     };
 
     terminal::print(&terminal::escaped(&format!("{findings}\n")));
-    match exit {
-        Exit::Valid if is_slow => {
-            terminal::print("Its calls can take longer than the usual timeout.\n");
-            suggest("test it under faults", &format!("test {name} --timeout {SLOW_TIMEOUT:#}"));
+    match (exit, slowness) {
+        (Exit::Valid, Some(slowness)) => {
+            terminal::print(&format!("{}\n", slowness.sentence()));
+            suggest("test it under faults", &format!("test {name} {}", slowness.option()));
         }
-        Exit::Valid => suggest("test it under faults", &format!("test {name}")),
+        (Exit::Valid, None) => suggest("test it under faults", &format!("test {name}")),
         _ => suggest("change the file or the server, and try it again", &format!("init {name}")),
     }
     Ok(exit)
@@ -182,30 +180,29 @@ fn for_trial(system: &System) -> SystemRef {
     SystemRef::Described(Box::new(System { patience, ..system.clone() }))
 }
 
-/// Runs a short test without faults.
-fn try_out(system: &System, store: &Path) -> Result<Results, Failure> {
+/// The last trial of a system.
+struct Tried {
+    results: Results,
+    /// What this trial has allowed for, if that has helped.
+    slowness: Option<Slowness>,
+}
+
+/// Runs a short test without faults, and another if the system may only have been too slow for it.
+fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let _status = StatusLine::new("trying the system without faults");
 
     let usual = TestSpec::usual(for_trial(system), None, fresh_seed(), BackendKind::Processes);
-    let usual_recovery = usual.recovery;
-    let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual };
+    let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual.clone() };
 
     let mut lab = Lab::clusters(1, store);
-    let mut run = |test: TestSpec| Ok(run_until_key_is_missed(&mut lab, test)?.keep(store)?.results);
+    let mut run = |test: TestSpec| Ok::<_, Failure>(run_until_key_is_missed(&mut lab, test)?.keep(store)?.results);
+
     let results = run(trial.clone())?;
+    let Some(slowness) = Slowness::of(&results) else { return Ok(Tried { results, slowness: None }) };
 
-    // A server that is only slow passes with a longer timeout. Slowness does not explain a wrong answer.
-    let has_wrong_answer = Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness);
-    if has_timeouts(&results) && !has_wrong_answer {
-        return run(TestSpec { timeout: SLOW_TIMEOUT, ..trial });
-    }
-
-    // The last phase of a plan may wait for the application to work off a backlog.
-    let has_stalled = !has_wrong_answer && matches!(results.verdict, Verdict::Invalid { .. });
-    if has_stalled && trial.workload == planned::NAME && results.total().ok > 0 {
-        return run(TestSpec { recovery: usual_recovery, ..trial });
-    }
-    Ok(results)
+    let results = run(slowness.allow(trial, &usual))?;
+    let has_helped = Slowness::of(&results).is_none();
+    Ok(Tried { results, slowness: has_helped.then_some(slowness) })
 }
 
 /// Runs a trial, and others with the next seeds for as long as each key happens to be written before it is read. That
@@ -256,10 +253,6 @@ fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
     format!("It does not run in simulation: {obstacle}")
 }
 
-fn has_timeouts(results: &Results) -> bool {
-    results.operations.values().flat_map(|calls| calls.errors.keys()).any(|error| is_timeout(error))
-}
-
 /// Says whether the system works, and otherwise what is most likely wrong.
 fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
     let samples = errors_to_show(results, run);
@@ -273,6 +266,11 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
         refused.extend(errors);
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
+            false if Slowness::of(results) == Some(Slowness::Backlog) => {
+                "If the application is only slow to work off a backlog, test it with a lower --rate and a longer \
+                 --recovery. Otherwise correct the requests in the client of your test, such as plan.py."
+                    .into()
+            }
             false if results.spec.workload == planned::NAME => {
                 "Put the requests of your application into the client of your test, such as plan.py.".into()
             }

@@ -16,8 +16,8 @@ use grudge_testbed::store::json;
 use grudge_testbed::system::own_fault;
 use grudge_testbed::system::{Parameter, ParameterValue, System, SystemError};
 use grudge_workloads::client::Program;
-use grudge_workloads::registry;
 use grudge_workloads::workload::WorkloadInfo;
+use grudge_workloads::{maelstrom, registry};
 use owo_colors::OwoColorize;
 use serde::Serialize;
 
@@ -32,7 +32,7 @@ Examples:
 pub(super) struct ListArgs {
     /// What to list [default: everything]
     what: Option<ListKind>,
-    /// Also list the systems that these files describe
+    /// List the systems of these files; JSON has the built-in ones as well
     #[arg(value_name = "FILE.toml")]
     files: Vec<PathBuf>,
     /// Print JSON
@@ -83,7 +83,8 @@ struct Installation {
 
 pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     let wanted = ListKind::value_variants().iter().copied().filter(|what| args.what.is_none_or(|only| only == *what));
-    let sections = wanted.map(|what| Ok((what, items(what, &args.files)?))).collect::<Result<Vec<_>, Failure>>()?;
+    let systems = systems(args)?;
+    let sections = Vec::from_iter(wanted.map(|what| (what, items(what, &systems))));
     if args.json {
         let items: Vec<&ListItem> = sections.iter().flat_map(|(_, items)| items).collect();
         terminal::print(&(json::pretty(&items).context("cannot write the list as JSON")? + "\n"));
@@ -102,17 +103,22 @@ pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
                 let _ = writeln!(text, "  {:<24} {command}", "");
             }
         }
+
+        if *what == ListKind::Workloads {
+            let names = Vec::from_iter(maelstrom::WORKLOADS.iter().map(|workload| workload.name));
+            let _ = writeln!(text, "  Those of `grudge maelstrom`: {}", names.join(", "));
+        }
     }
 
     terminal::print(&text);
     Ok(Exit::Valid)
 }
 
-fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
-    Ok(match what {
-        ListKind::Systems => systems(files)?.into_iter().map(system).collect(),
-        ListKind::Releases => systems(files)?.iter().filter_map(releases).collect(),
-        ListKind::Parameters => systems(files)?.iter().flat_map(parameters).collect(),
+fn items(what: ListKind, systems: &[System]) -> Vec<ListItem> {
+    match what {
+        ListKind::Systems => systems.iter().cloned().map(system).collect(),
+        ListKind::Releases => systems.iter().filter_map(releases).collect(),
+        ListKind::Parameters => systems.iter().flat_map(parameters).collect(),
         ListKind::Museum => bundled("row", BundledKind::Row),
         ListKind::Scripts => bundled("script", BundledKind::Script),
         ListKind::Suites => bundled("suite", BundledKind::Suite),
@@ -132,13 +138,17 @@ fn items(what: ListKind, files: &[PathBuf]) -> Result<Vec<ListItem>, Failure> {
         }
         ListKind::Failpoints => values::<Failpoint>("failpoint"),
         ListKind::Bugs => values::<Bug>("bug"),
-    })
+    }
 }
 
-/// Returns the built-in systems, and those of these files.
-fn systems(files: &[PathBuf]) -> Result<Vec<System>, Failure> {
-    let mut systems = System::all();
-    for file in files {
+/// Returns the systems that are asked for. Few lists need any.
+fn systems(args: &ListArgs) -> Result<Vec<System>, Failure> {
+    if !matches!(args.what, None | Some(ListKind::Systems | ListKind::Releases | ListKind::Parameters)) {
+        return Ok(Vec::new());
+    }
+
+    let mut systems = if args.files.is_empty() || args.json { System::all() } else { Vec::new() };
+    for file in &args.files {
         let system = System::read(file)?;
         warn_of_mistakes(&system, None);
         systems.push(system);

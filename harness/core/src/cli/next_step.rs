@@ -25,13 +25,16 @@ pub(super) fn argument(path: &Path) -> String {
     quoted(&store::relative(path))
 }
 
-/// Suggests what follows a run. An `unknown` verdict has its own advice.
-pub(super) fn after_run(results: &Results, folder: &store::RunFolder) {
+/// Suggests what follows a run. An `unknown` verdict has its own advice. `system` names the system if the run was
+/// its usual test.
+pub(super) fn after_run(system: Option<&str>, results: &Results, folder: &store::RunFolder) {
     let has_faults = !results.faults.is_empty();
     match results.verdict {
         Verdict::Invalid { .. } => after_failure(folder.path()),
         Verdict::Valid if has_faults => {
-            suggest("try many more combinations of faults", &format!("explore {}", argument(&folder.test())));
+            // A search of the system itself varies more than the faults, and shares its corpus with later ones.
+            let subject = system.map_or_else(|| argument(&folder.test()), quoted);
+            suggest("try many more combinations of faults", &format!("explore {subject}"));
         }
         Verdict::Valid => suggest("choose faults for --faults", "list faults"),
         Verdict::Unknown { .. } => {}

@@ -52,7 +52,7 @@ pub(super) fn run(args: &ReportArgs) -> Result<Exit, Failure> {
     let results = grudge_reports::rewrite(&folder)?;
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     if !args.json {
-        super::next_step::after_run(&results, &folder);
+        super::next_step::after_run(None, &results, &folder);
     }
     Ok(Exit::from(&results.verdict))
 }

@@ -130,7 +130,7 @@ fn run_single(args: &SimArgs, spec: &TestSpec, backend: BackendKind) -> Result<E
         interrupt::install_handlers().context("cannot install signal handlers")?;
         save_reduced_test(spec, &results, &folder, shrink::default_budget(backend))?;
     } else if !args.json && args.name_folder_in.is_none() {
-        super::next_step::after_run(&results, &folder);
+        super::next_step::after_run(args.spec.plain_system(), &results, &folder);
     }
 
     Ok(Exit::from(&results.verdict))

@@ -100,7 +100,7 @@ impl SpecArgs {
         }
 
         // A test has either random faults or a script.
-        if let Some(menu) = &self.faults {
+        if let Some(menu) = self.fault_set() {
             spec.faults = menu.choices_of(backend, &spec.system);
             spec.script.clear();
         }
@@ -128,7 +128,7 @@ impl SpecArgs {
             is_of_front_ends: false,
             file: Some(file.into()).filter(|_| is_fixed && self.another.is_none()),
             workload: self.workload.clone(),
-            faults: self.faults.clone(),
+            faults: self.fault_set(),
             overrides: self.options.clone(),
         })
     }
@@ -162,6 +162,22 @@ impl SpecArgs {
         Ok(sim::backend_for(&spec))
     }
 
+    /// Returns the system as it was named, if the test is its usual one but for faults, seed and length.
+    pub(super) fn plain_system(&self) -> Option<&str> {
+        let has_settings = Overrides { time: None, ..self.options.clone() } != Overrides::default();
+        let is_changed = has_settings || self.workload.is_some() || self.client.is_some() || self.described.is_some();
+
+        let is_system = || matches!(logging::silently(|| self.requested_test()), Ok(RequestedTest::System(_)));
+        (!is_changed && is_system()).then_some(&self.system)
+    }
+
+    /// Returns the faults of `--faults`, or else those of a test file that has `usual` or `all`.
+    fn fault_set(&self) -> Option<FaultSet> {
+        let names = [self.system.as_str(), Version::split_off(&self.system).0];
+        let text = || names.into_iter().filter(|name| is_path(name)).find_map(|name| fs::read_to_string(name).ok());
+        self.faults.clone().or_else(|| FaultSet::of_test_file(&text()?).ok()?)
+    }
+
     /// Returns true if the command line chooses a release.
     pub(super) fn names_release(&self) -> bool {
         self.options.release.is_some()
@@ -169,7 +185,7 @@ impl SpecArgs {
 
     /// Returns the treatment of faults that this machine cannot inject: only those that nobody has named are left out.
     pub(super) fn unsupported(&self) -> Unsupported {
-        let are_named = match &self.faults {
+        let are_named = match self.fault_set() {
             Some(menu) => matches!(menu, FaultSet::These(_)),
             None => !matches!(self.requested_test(), Ok(RequestedTest::System(_))),
         };
@@ -178,7 +194,7 @@ impl SpecArgs {
 
     /// Returns the arguments with which a written test still leaves out the faults that this machine lacks.
     pub(super) fn unnamed_faults(&self) -> Vec<String> {
-        let set = match &self.faults {
+        let set = match self.fault_set() {
             Some(FaultSet::All) => "all",
             None | Some(FaultSet::Usual) if self.unsupported() == Unsupported::LeaveOut => "usual",
             _ => return Vec::new(),

@@ -106,7 +106,7 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
 
     terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
     if !args.json && args.name_folder_in.is_none() {
-        super::next_step::after_run(&results, &folder);
+        super::next_step::after_run(args.spec.plain_system(), &results, &folder);
     }
     Ok(Exit::from(&results.verdict))
 }

@@ -110,6 +110,22 @@ impl About {
         }
     }
 
+    /// Returns its line of help, with the worlds in which it is missing.
+    pub(crate) fn help_with_worlds(&self) -> String {
+        if !self.on_processes && self.simulated.is_none() {
+            return format!("{} (only for simulated programs)", self.help);
+        }
+
+        let simulation = match (self.simulated.is_some(), self.on_simulated_programs) {
+            (true, true) => None,
+            (true, false) => Some("for simulated programs"),
+            (false, true) => Some("for state machines"),
+            (false, false) => Some("in simulation"),
+        };
+        let missing = Vec::from_iter(simulation.into_iter().chain((!self.on_hosts).then_some("on remote hosts")));
+        if missing.is_empty() { self.help.to_owned() } else { format!("{} (not {})", self.help, missing.join(" or ")) }
+    }
+
     /// Returns the end of a sentence which says that a backend cannot inject it.
     pub(crate) fn lack_in(&self, backend: BackendKind) -> &'static str {
         match self.on_processes || self.simulated.is_some() {

@@ -214,7 +214,7 @@ impl ValueEnum for FaultKind {
     }
 
     fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(PossibleValue::new(self.name()).help(self.about().help))
+        Some(PossibleValue::new(self.name()).help(self.about().help_with_worlds()))
     }
 }
 

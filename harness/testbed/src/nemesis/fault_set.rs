@@ -280,7 +280,25 @@ pub enum FaultSet {
     Plus(Box<FaultSet>, Vec<FaultSelector>),
 }
 
+/// The words that stand for several faults.
+const SETS: [&str; 2] = ["usual", "all"];
+
 impl FaultSet {
+    /// Returns the `faults` of a test file if they have `usual` or `all`, whose meaning depends on the backend.
+    ///
+    /// # Errors
+    /// Another entry is no fault.
+    pub fn of_test_file(text: &str) -> Result<Option<FaultSet>, String> {
+        #[derive(Deserialize)]
+        struct Written {
+            faults: Vec<String>,
+        }
+
+        let entries = toml::from_str(text).map(|Written { faults }| faults).unwrap_or_default();
+        let has_set = entries.iter().any(|entry| SETS.contains(&entry.as_str()));
+        has_set.then(|| entries.join(",").parse()).transpose()
+    }
+
     /// Returns its entries for a backend and replicas of a protocol (none: an external system).
     #[must_use]
     pub fn choices(&self, backend: BackendKind, protocol: Option<ReplicaKind>) -> Vec<FaultSelector> {
@@ -315,7 +333,7 @@ impl FromStr for FaultSet {
 
     fn from_str(text: &str) -> Result<FaultSet, String> {
         let (sets, named): (Vec<&str>, Vec<&str>) =
-            text.split(',').map(str::trim).partition(|entry| ["usual", "all"].contains(entry));
+            text.split(',').map(str::trim).partition(|entry| SETS.contains(entry));
         let named = if text == "none" { Vec::new() } else { named };
         let named: Vec<FaultSelector> = named.into_iter().map(str::parse).collect::<Result<_, _>>()?;
 

@@ -36,7 +36,7 @@ use crate::console::exit::Failure;
 use crate::console::names::counted;
 use crate::fault::{self, BackendKind, FaultKind, Preparation};
 use crate::finding::Finding;
-use crate::nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
+use crate::nemesis::{FaultScheduler, FaultSelector, FaultSet, LeaderDiscovery, Step, Trigger};
 use crate::store;
 use crate::store::bundled::{self, BundledFile};
 use crate::system::{self, Origin, System, SystemError, SystemRef};
@@ -143,9 +143,14 @@ impl TestSpec {
     /// Parses a test file in which relative paths begin at `folder`; without a folder, `{here}` stays unreplaced.
     fn from_text(path: &Path, text: &str, folder: Option<&Path>) -> Result<TestSpec, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
+        let fault_set = FaultSet::of_test_file(text).map_err(|error| invalid(&error))?;
+
         let read = system::read(text, &Origin::inline(folder), |test| {
             // The client becomes a part of the system below.
             test.remove("client");
+            if fault_set.is_some() {
+                test.remove("faults");
+            }
 
             match test.get_mut("system").map(Spanned::get_mut) {
                 Some(DeValue::Table(system)) => Some(system),
@@ -191,6 +196,11 @@ impl TestSpec {
 
         if written.concurrency.is_none() {
             spec.concurrency = default_concurrency(spec.nodes);
+        }
+
+        // A command that runs it in another world chooses again.
+        if let Some(set) = fault_set {
+            spec.faults = set.choices_of(BackendKind::Processes, &spec.system);
         }
 
         spec.check().map_err(|error| invalid(&error))?;

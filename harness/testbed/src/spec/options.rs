@@ -105,7 +105,7 @@ pub struct TestSpec {
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
     pub lull: Option<SignedDuration>,
-    /// The random faults, as in `--faults` but without `usual`, `all` and `none`: `["kill:leader", "pause"]`.
+    /// The random faults, as in `--faults`: `["kill:leader", "pause"]` or `["usual"]`.
     ///
     /// Without them or a script, the run has no faults.
     #[serde(default)]

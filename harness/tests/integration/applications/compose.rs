@@ -114,18 +114,18 @@ fn the_null_device_blanks_a_file() {
 #[cfg(target_arch = "x86_64")]
 fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
     let fails_once = "test -e /tmp/failed && exec sleep 1000; : >/tmp/failed; sleep 1; exit 1";
-    let table = [
-        (fails_once, "on-failure", 0, "processes: valid"),
-        (fails_once, "no", 1, "exit code 1"),
-        ("sleep 1", "on-failure", 0, "n2 of `worker` exited with code 0"),
-        ("sleep 1", "always", 0, "processes: valid"),
-        ("sleep 1; exit 1", "always", 1, "again and again"),
+    let table: [(_, _, _, &[&str]); 5] = [
+        (fails_once, "on-failure", 0, &["processes: valid"]),
+        (fails_once, "no", 1, &["exit code 1"]),
+        ("sleep 1", "on-failure", 0, &["processes: valid", "n2 of `worker` exited with code 0"]),
+        ("sleep 1", "always", 0, &["processes: valid"]),
+        ("sleep 1; exit 1", "always", 1, &["again and again"]),
     ];
 
-    for (script, policy, code, text) in table {
+    for (script, policy, code, texts) in table {
         let worker = format!("\n  worker: {{ image: ./redis, command: [sh, -c, {script:?}], restart: '{policy}' }}");
         let Some(project) = beside_redis(&worker) else { return };
-        project.expect("sim compose.yaml --faults none --time 4s --seed 1", code, &[text]);
+        project.expect("sim compose.yaml --faults none --time 4s --seed 1", code, texts);
     }
 }
 

@@ -1,6 +1,7 @@
 """Plans for counters in Redis, with and without mistakes."""
 
 import socket
+import time
 
 from grudge import Check, Client, Fail, Gen, Op, Plan, Violation
 
@@ -59,6 +60,29 @@ class SoldOut(Counter):
         return total
 
 
+class Backlog(Counter):
+    """Says in the end how many jobs are left, of which so many are done in a second."""
+
+    jobs = 50
+    pace = 10
+    began = None
+
+    def invoke(self, op):
+        if op.f == "status":
+            self.began = self.began or time.monotonic()
+            if (left := self.jobs - int(self.pace * (time.monotonic() - self.began))) > 0:
+                raise Fail(f"{left} pending")
+        return super().invoke(op)
+
+
+class Silent(Backlog):
+    def invoke(self, op):
+        try:
+            return super().invoke(op)
+        except Fail:
+            raise Fail("pending") from None
+
+
 def mistake(*_):
     raise KeyError("oops")
 
@@ -73,6 +97,11 @@ plan = Plan(
 scripted = Plan(Counter, Gen.script(doubling), Gen.once(Op("read")), [Check.invariant(each_worker_has_doubled)])
 sold_out = Plan(SoldOut, Gen.repeat(Op("add", 5)), checks=[Check.invariant(sums_are_unique)])
 hanging = Plan(Hanging, Gen.repeat(Op("read")))
+
+draining = Plan(Backlog, adding, Gen.once(Op("status")), [Check.invariant(sums_are_unique)])
+endless = draining._replace(client=type("Endless", (Backlog,), {"jobs": 5000}))
+stuck = draining._replace(client=type("Stuck", (Backlog,), {"pace": 0}))
+silent = draining._replace(client=Silent)
 
 wrong_open = plan._replace(client=type("Wrong", (Counter,), {"open": mistake}))
 wrong_invoke = plan._replace(client=type("Wrong", (Counter,), {"invoke": mistake}))

@@ -67,6 +67,22 @@ fn reads_that_time_out_in_the_end_are_no_refusals() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
+    let table = [("draining", 0, "liveness: valid"), ("endless", 2, "was still falling"), ("stuck", 1, "50 pending")];
+    for (plan, code, text) in table {
+        let Some(project) = counters(plan, "no") else { return };
+        project.expect(&format!("sim kv.toml {NO_FAULTS}"), code, &[text]);
+    }
+}
+
+#[test]
+fn init_gives_a_backlog_a_second_trial() {
+    let Some(project) = counters("silent", "no") else { return };
+    project.expect("init kv.toml", 0, &["grudge test kv.toml --rate 20"]);
+}
+
+#[test]
 fn a_file_without_its_plan_is_refused() {
     let Some(project) = counters("other", "no") else { return };
     project.expect("test kv.toml", 254, &["must assign a Plan to `other`"]);

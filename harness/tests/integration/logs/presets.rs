@@ -96,6 +96,27 @@ fn a_proposal_finds_the_results_of_reads_in_a_column_of_any_name() {
 }
 
 #[test]
+fn a_proposal_takes_the_columns_in_which_the_same_values_are_written_and_read() {
+    let log = "began,ended,verb,key,status,shard,neu,cache,gelesen
+1,2,PUT,a,200,s1,x,,
+3,4,PUT,a,200,s2,y,,
+5,6,GET,a,200,,,hit,y
+";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("argument = \"neu\"\nresult = \"gelesen\""), "{refusal}");
+}
+
+#[test]
+fn a_proposal_is_tried_on_all_files_that_are_merged() {
+    let folder = folder();
+    let file = |name, row| write_file(&folder, name, &format!("began,ended,verb,key,status,sent,got\n{row}\n"));
+    let files = [file("a.csv", "1,2,PUT,a,200,x,\n7,8,GET,a,200,,y"), file("b.csv", "3,4,PUT,a,503,y,")];
+
+    let refusal = text(&check(&[path(&files[0]), path(&files[1]), "--merge"]).stderr);
+    assert!(refusal.contains("3 operations") && refusal.contains("together are valid"), "{refusal}");
+}
+
+#[test]
 fn a_proposal_leaves_out_records_that_are_no_requests() {
     let log = r#"{"ts": "2026-05-04T08:00:00Z", "msg": "listening"}
 {"ts": "2026-05-04T08:00:01Z", "took": 1, "req": {"method": "PUT", "url": "/a", "body": "x"}, "res": {"status": 204}}

@@ -1,9 +1,9 @@
 //! The table of all faults, with the worlds in which each exists.
 
 use grudge::fault::{BackendKind, FaultKind};
-use grudge_testing::generated::assert_current;
+use grudge_testing::generated::{assert_current, with_tables};
 
-use super::{page, path, with_tables};
+use super::{page, path};
 
 const PAGE: &str = "faults.md";
 
@@ -29,10 +29,7 @@ fn row(kind: FaultKind) -> String {
     let section =
         if matches!(kind, FaultKind::Upgrade | FaultKind::Downgrade) { "upgrade-and-downgrade" } else { name };
 
-    // The columns say in which worlds it is missing altogether.
-    let help = kind.about().help;
-    let summary = [" (not ", " (only for "].iter().find_map(|remark| help.split_once(remark)).map_or(help, |it| it.0);
-
+    let summary = kind.about().help;
     let worlds = WORLDS.map(|world| if kind.supports(world) { "yes" } else { "no" });
     format!("\n| [`{name}`](#{section}) | {summary} | {} |", worlds.join(" | "))
 }

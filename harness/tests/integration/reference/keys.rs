@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use grudge_testing::generated::assert_current;
+use grudge_testing::generated::{assert_current, with_tables};
 use serde_json::{Map, Value};
 
-use super::{page, path, with_tables};
+use super::{page, path};
 
 /// The type that has the options of `grudge test`.
 const OPTIONS: &str = "suite.Overrides";

@@ -17,6 +17,7 @@
 
 mod api;
 mod clients;
+mod leader_search;
 mod line;
 pub(crate) mod matcher;
 pub(crate) mod outcome;

@@ -8,7 +8,7 @@
 //! - anything else is unknown for a request that changes something. A request that changes nothing has certainly not
 //!   changed anything.
 
-use super::api::Call;
+use super::api::{Call, HttpBinding};
 use super::matcher::ResponseMatcher;
 use super::session::HttpResponse;
 use crate::client::Effect;
@@ -23,23 +23,32 @@ pub(crate) enum RegisterAnswer {
     Absent,
 }
 
+/// Returns true if a node has refused a call as a follower. An answer that is also listed as unknown does not count,
+/// since the call may then have taken effect.
+pub(super) fn is_of_follower(api: &HttpBinding, call: &Call, answer: &HttpResponse) -> bool {
+    is_listed(answer, &api.not_leader) && !is_listed(answer, &call.unknown)
+}
+
+fn is_listed(answer: &HttpResponse, matchers: &[ResponseMatcher]) -> bool {
+    matchers.iter().any(|matcher| matcher.matches(answer))
+}
+
 /// Classifies the answer to a call.
 pub(crate) fn meaning(call: &Call, effect: Effect, answer: &HttpResponse) -> Result<RegisterAnswer, RequestError> {
-    let matches_any = |matchers: &[ResponseMatcher]| matchers.iter().any(|matcher| matcher.matches(answer));
     let token = || format!("http-{}", answer.status);
 
-    if matches_any(&call.absent) {
+    if is_listed(answer, &call.absent) {
         return Ok(RegisterAnswer::Absent);
     }
 
     // If an answer matches several lists, unknown is the safe choice: it never makes a history invalid.
-    if matches_any(&call.unknown) {
+    if is_listed(answer, &call.unknown) {
         return Err(RequestError::Ambiguous(effect, token()));
     }
-    if matches_any(&call.failed) {
+    if is_listed(answer, &call.failed) {
         return Err(RequestError::Rejected(token()));
     }
-    if matches_any(&call.ok) {
+    if is_listed(answer, &call.ok) {
         return Ok(RegisterAnswer::Done);
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{OPERATIONS, times};
+use super::{READS, WRITES, times};
 use crate::history::log::mapping::{Field, Mapping};
 use crate::history::log::survey::Survey;
 
@@ -47,8 +47,9 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
     columns.retain(|field, at| mapping.names(*field) || is_settled(*field, *at));
 
     for (field, parts) in NAMES {
-        let free = || (0..survey.columns.len()).filter(|at| !columns.values().any(|taken| taken == at));
-        let named = parts.iter().flat_map(|part| free().filter(|at| has_part(&survey.columns[*at], part)));
+        let free = free_columns(survey, &columns);
+        let named =
+            parts.iter().flat_map(|part| free.iter().copied().filter(|at| has_part(&survey.columns[*at], part)));
         let mut fitting = named.filter(|at| fits(survey, field, *at));
 
         let guessed =
@@ -66,33 +67,82 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         survey.columns.get_index_of("name").filter(|_| !columns.contains_key(&Field::F)).map(|at| (Field::F, at)),
     );
 
+    let arguments = arguments_by_cells(survey, &columns);
+    columns.extend(arguments.map(|at| (Field::Argument, at)));
+
     let results = results_by_cells(survey, &columns);
     columns.extend(results.map(|at| (Field::Result, at)));
     columns
 }
 
-/// Finds the results of reads in a column of any name, if no column of values has any. It is the only further column
-/// that has a text for some reads, and none for the other operations or else always the same, such as `OK`.
-fn results_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
-    let (_, names_of_reads) = OPERATIONS[0];
-    let is_read = |f: &str| names_of_reads.iter().any(|name| name.eq_ignore_ascii_case(f));
-    let reads = Vec::from_iter(survey.column(*columns.get(&Field::F)?).map(is_read));
+fn free_columns(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Vec<usize> {
+    (0..survey.columns.len()).filter(|at| !columns.values().any(|taken| taken == at)).collect()
+}
 
-    let texts = |at: usize, of_reads: bool| -> BTreeSet<&str> {
-        let cells = survey.column(at).zip(&reads).filter(|(_, is_read)| **is_read == of_reads);
-        cells.map(|(cell, _)| cell).filter(|cell| !["", "-"].contains(cell)).collect()
-    };
-    if columns.contains_key(&Field::Result) || columns.get(&Field::Value).is_some_and(|at| !texts(*at, true).is_empty())
-    {
-        return None;
+/// The rows of one kind of operation, and the others.
+struct Rows<'s> {
+    survey: &'s Survey,
+    is_of_kind: Vec<bool>,
+}
+
+impl<'s> Rows<'s> {
+    fn of(survey: &'s Survey, columns: &BTreeMap<Field, usize>, names: &[&str]) -> Option<Rows<'s>> {
+        let is_named = |cell: &str| {
+            let f = cell.split(' ').next().unwrap_or_default();
+            names.iter().any(|name| name.eq_ignore_ascii_case(f))
+        };
+        Some(Rows { survey, is_of_kind: survey.column(*columns.get(&Field::F)?).map(is_named).collect() })
     }
 
-    let has_results = |at: &usize| {
-        let of_others = texts(*at, false);
-        of_others.len() <= 1 && !texts(*at, true).is_subset(&of_others) && fits(survey, Field::Result, *at)
-    };
-    let free = (0..survey.columns.len()).filter(|at| !columns.values().any(|taken| taken == at));
-    if let [only] = Vec::from_iter(free.filter(has_results))[..] { Some(only) } else { None }
+    /// Returns the texts that the rows of this kind have in a column.
+    fn texts(&self, at: usize) -> BTreeSet<&'s str> {
+        self.texts_where(at, true)
+    }
+
+    fn texts_where(&self, at: usize, is_of_kind: bool) -> BTreeSet<&'s str> {
+        let cells = self.survey.column(at).zip(&self.is_of_kind).filter(|(_, is)| **is == is_of_kind);
+        cells.map(|(cell, _)| cell).filter(|cell| !["", "-"].contains(cell)).collect()
+    }
+
+    /// Returns the free columns that may have a field of these rows, if no column has it yet. Each has a text for some
+    /// of them, and for other rows none or always the same, such as `OK`.
+    fn candidates(&self, columns: &BTreeMap<Field, usize>, field: Field) -> Vec<usize> {
+        let is_in_value = columns.get(&Field::Value).is_some_and(|at| !self.texts(*at).is_empty());
+        if columns.contains_key(&field) || is_in_value {
+            return Vec::new();
+        }
+
+        let is_own = |at: &usize| {
+            let of_others = self.texts_where(*at, false);
+            of_others.len() <= 1 && !self.texts(*at).is_subset(&of_others) && fits(self.survey, field, *at)
+        };
+        free_columns(self.survey, columns).into_iter().filter(is_own).collect()
+    }
+}
+
+/// Finds the values of writes in a column of any name.
+fn arguments_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
+    let writes = Rows::of(survey, columns, WRITES)?;
+    let reads = Rows::of(survey, columns, READS)?;
+
+    let read = BTreeSet::from_iter((0..survey.columns.len()).flat_map(|at| reads.texts(at)));
+    only(&writes.candidates(columns, Field::Argument), |at| !writes.texts(at).is_disjoint(&read))
+}
+
+/// Finds the results of reads in a column of any name.
+fn results_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
+    let writes = Rows::of(survey, columns, WRITES)?;
+    let reads = Rows::of(survey, columns, READS)?;
+
+    let sent = columns.get(&Field::Argument).or(columns.get(&Field::Value));
+    let written = sent.map(|at| writes.texts(*at)).unwrap_or_default();
+    only(&reads.candidates(columns, Field::Result), |at| !reads.texts(at).is_disjoint(&written))
+}
+
+/// Returns the only candidate, or else the only one with a value that was both written and read.
+fn only(candidates: &[usize], has_shared_value: impl Fn(usize) -> bool) -> Option<usize> {
+    let fitting = candidates.iter().copied().filter(|at| candidates.len() == 1 || has_shared_value(*at));
+    if let [only] = Vec::from_iter(fitting)[..] { Some(only) } else { None }
 }
 
 /// Returns true for the first line of a request: `GET /seat/4 HTTP/1.1`.

@@ -16,16 +16,18 @@ use crate::history::text;
 /// The most values of a column that get a line.
 const MAX_ENTRIES: usize = 12;
 
+const READS: &[&str] = &["get", "read", "select", "load", "fetch"];
+const WRITES: &[&str] = &["put", "set", "write", "post", "update", "store"];
+
 /// The usual names of the operations of a register.
 const OPERATIONS: [(&str, &[&str]); 4] = [
-    ("read", &["get", "read", "select", "load", "fetch"]),
-    ("write", &["put", "set", "write", "post", "update", "store"]),
+    ("read", READS),
+    ("write", WRITES),
     ("delete", &["delete", "del", "remove"]),
     (IGNORE, &["head", "options", "ping"]),
 ];
 /// The same for texts that are appended to.
-const OPERATIONS_OF_TEXTS: [(&str, &[&str]); 3] =
-    [("get", OPERATIONS[0].1), ("put", OPERATIONS[1].1), ("append", &["append"])];
+const OPERATIONS_OF_TEXTS: [(&str, &[&str]); 3] = [("get", READS), ("put", WRITES), ("append", &["append"])];
 
 pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
     let mut columns = columns::guess(survey, mapping);
@@ -57,8 +59,13 @@ pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
         (name != written).then(|| (quoted(written), name))
     });
     let operations: Vec<_> = operations.collect();
-    let outcomes: BTreeMap<_, _> =
+    let mut outcomes: BTreeMap<_, _> =
         distinct(Field::Type).filter(|status| text::kind(status).is_err()).map(outcome).collect();
+
+    // The first rows seldom show an overloaded or failing server, and a whole log mostly does.
+    if outcomes.contains_key("2xx") {
+        outcomes.extend(["429", "500"].map(outcome));
+    }
 
     // Where a status says that a key is empty, an empty cell does not.
     if outcomes.values().any(|outcome| *outcome == "absent") {

@@ -1,13 +1,14 @@
-//! The advice for a file that is not understood: a preset or a mapping, each of which is first tried on the file.
+//! The advice for a file that is not understood: a preset or a mapping, each of which is first tried.
 
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_checkers::history::log::{Field, Mapping, OperationLog, Survey};
+use grudge_checkers::history::log::{Field, LogFile, Mapping, OperationLog, Survey};
 use grudge_checkers::log_check::{self, LogRequest};
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::names::{shortened, value_name};
 use grudge_testbed::console::text::escaped;
+use grudge_testbed::spec;
 
 use super::presets::Preset;
 use super::{Task, mapping};
@@ -33,12 +34,13 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
         return if preset.is_none() && !survey.has_column(Field::F) { NO_LOG.to_owned() } else { by_preset };
     };
 
-    let (toml, result) = best_of(task, file, toml);
+    let (toml, result) = best_of(task, toml);
     let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
     let sentence = match result {
         Ok(Try { operations, extent, verdict }) => {
+            let files = if task.inputs.len() > 1 { "the files together are" } else { "the file alone is" };
             format!(
-                "This mapping may fit: by it there are {operations} operations, {extent}, and the file alone is {}",
+                "This mapping may fit: by it there are {operations} operations, {extent}, and {files} {}",
                 verdict.name()
             )
         }
@@ -47,7 +49,7 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
     format!("{by_preset}\n{sentence}. Correct it, save it, and name the file with --mapping:\n\n{toml}")
 }
 
-/// What a mapping makes of a file.
+/// What a mapping makes of the files of a history.
 struct Try {
     operations: usize,
     extent: String,
@@ -62,16 +64,16 @@ fn fits(task: &Task<'_>, file: usize, preset: Preset) -> bool {
     })
 }
 
-/// Tries a proposal, and its variants if it cannot read the file or accuses it.
-fn best_of(task: &Task<'_>, file: usize, toml: String) -> (String, Result<Try, String>) {
-    let first = tried(task, file, &toml);
+/// Tries a proposal, and its variants if it cannot read the files or accuses them.
+fn best_of(task: &Task<'_>, toml: String) -> (String, Result<Try, String>) {
+    let first = tried(task, &toml);
     let variant = match &first {
         Err(_) => Some(format!("skip-stray-lines = true\n{toml}")),
         Ok(Try { verdict: Verdict::Invalid { .. }, .. }) => Survey::with_time_as_end(&toml),
         Ok(_) => None,
     };
 
-    let second = variant.map(|variant| (tried(task, file, &variant), variant));
+    let second = variant.map(|variant| (tried(task, &variant), variant));
     match second {
         Some((Ok(second), variant)) if first.is_err() || second.verdict == Verdict::Valid => (variant, Ok(second)),
         _ => (toml, first),
@@ -80,15 +82,17 @@ fn best_of(task: &Task<'_>, file: usize, toml: String) -> (String, Result<Try, S
 
 /// # Errors
 /// The reason why it gives no verdict.
-fn tried(task: &Task<'_>, file: usize, toml: &str) -> Result<Try, String> {
+fn tried(task: &Task<'_>, toml: &str) -> Result<Try, String> {
     let reading = mapping::with_options(toml::from_str(toml).map_err(|error| error.to_string())?, task.args);
-    let log = OperationLog::read(&[&task.inputs[file]], &reading).map_err(|error| error.to_string())?;
+    let files = Vec::from_iter(task.inputs.iter().map(|input| input as &dyn LogFile));
+    let log = OperationLog::read(&files, &reading).map_err(|error| error.to_string())?;
     let operations = log.operation_count();
     let extent = log.extent();
 
     let mut request = LogRequest::default();
     request.request = task.args.request(false).map_err(|failure| failure.to_string())?;
     request.request.limits.time = TRY_TIME;
+    request.clock_skew = task.args.clock_skew.map(spec::to_std).unwrap_or_default();
 
     match log_check::judge(log, &request).map_err(|refusal| refusal.to_string())?.judged.judgement.verdict {
         Verdict::Unknown { reason } => Err(reason),

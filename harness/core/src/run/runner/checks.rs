@@ -25,7 +25,7 @@ use super::check_outcome::CheckOutcome;
 use super::core::UnrecoveredWorker;
 use super::monitor::DetectedViolation;
 use super::outcome::RunOutcome;
-use super::recovery::{self, Recovery};
+use super::recovery::{self, Headway, Recovery};
 use super::refusal::{self, Refusal};
 use super::slowness::Stall;
 use super::{followers, held_locks, log_signature, silenced};
@@ -197,7 +197,7 @@ fn crash_anomaly(crash: &Crash) -> String {
 /// Returns the outcome for workers that have not finished, if that proves nothing against the system.
 fn doubt_of_failure(
     history: &PairedHistory<'_>,
-    Recovery { unrecovered, was_progressing }: &Recovery,
+    Recovery { unrecovered, headway }: &Recovery,
     nemesis: &NemesisReport,
     options: CheckOptions,
 ) -> Option<CheckOutcome> {
@@ -209,10 +209,13 @@ fn doubt_of_failure(
         return Some(CheckOutcome::Inconclusive(reason));
     }
 
-    if *was_progressing {
+    if let Some(headway) = headway {
+        let (sign, load) = match headway {
+            Headway::Successes => ("operations still succeeded", "--concurrency"),
+            Headway::Countdown => ("a number in the answers was still falling, as that of a backlog does", "--rate"),
+        };
         return Some(CheckOutcome::TooLittle(format!(
-            "operations still succeeded, but {} of {} workers had not finished their last ones after {} s: raise \
-             --recovery, or lower --concurrency",
+            "{sign}, but {} of {} workers had not finished their last operations after {} s: raise --recovery, or lower {load}",
             unrecovered.len(),
             options.workers,
             recovery::limit(options.recovery).as_secs_f64()
@@ -504,7 +507,7 @@ mod tests {
             let outcome = RunOutcome {
                 nemesis,
                 crashes: vec![],
-                recovery: Some(Recovery { unrecovered: vec![worker], was_progressing: false }),
+                recovery: Some(Recovery { unrecovered: vec![worker], headway: None }),
                 interrupted: false,
                 violation: None,
             };

@@ -228,8 +228,8 @@ impl<H: HistoryWriter> RunnerCore<H> {
             }
         }
 
-        let was_progressing = self.recovery.take().is_some_and(|mut clock| now < clock.standstill());
-        Recovery { unrecovered: self.unrecovered(), was_progressing }
+        let headway = self.recovery.take().and_then(|mut clock| clock.headway(now));
+        Recovery { unrecovered: self.unrecovered(), headway }
     }
 
     /// Returns true if the phase's generator has no more operations for any worker.
@@ -339,6 +339,15 @@ impl<H: HistoryWriter> RunnerCore<H> {
             (WorkerState::Busy | WorkerState::Done, Ok(place)) => drop(self.free.remove(place)),
             _ => {}
         }
+    }
+
+    /// Looks for progress in the answer to an operation of the recovery phase that has not succeeded.
+    pub(crate) fn watch_answer(&mut self, completion: &Completion) {
+        let Some(clock) = &mut self.recovery else { return };
+        let (Outcome::Fail { error } | Outcome::Info { error }) = &completion.outcome else { return };
+
+        let answer = completion.exchanges.last().and_then(|exchange| exchange.answer.as_deref());
+        clock.record_refusal(completion.worker, error, answer.unwrap_or_default(), || self.history.now());
     }
 
     /// Records the end of an operation, and returns its kind.

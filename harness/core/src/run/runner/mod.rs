@@ -28,6 +28,7 @@ pub(crate) mod caveats;
 pub(crate) mod check_outcome;
 pub(crate) mod checks;
 pub(crate) mod core;
+mod countdown;
 pub(crate) mod disturbance;
 mod exchange_journal;
 #[cfg(test)]

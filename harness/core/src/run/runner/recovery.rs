@@ -4,12 +4,14 @@
 //! The workers of each node share the final reads, and a slow node gets fewer. If progress stalls, the workers that are
 //! done close their connections, in case the server admits only a few.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use grudge_checkers::history::Event;
 use grudge_workloads::generator::{Progress, Worker};
 
 use super::core::UnrecoveredWorker;
+use super::countdown::Countdown;
 
 /// The phase lasts at most this multiple of `--recovery`.
 const MAX_STRETCH: u32 = 4;
@@ -27,7 +29,15 @@ pub(crate) struct Recovery {
     /// The workers that had operations left.
     pub(crate) unrecovered: Vec<UnrecoveredWorker>,
     /// Set if the phase has reached its limit while workers made progress.
-    pub(crate) was_progressing: bool,
+    pub(crate) headway: Option<Headway>,
+}
+
+/// The signs of progress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Headway {
+    Successes,
+    /// Operations fail, but their answers have a [`Countdown`].
+    Countdown,
 }
 
 /// Decides when a recovery phase ends.
@@ -36,24 +46,45 @@ pub(super) struct RecoveryClock {
     /// The time without progress after which the system has not recovered.
     recovery: Duration,
     progress: Progress,
+    countdowns: BTreeMap<Worker, Countdown>,
+    /// The time at which one of them has last advanced.
+    counted_down: Duration,
 }
 
 impl RecoveryClock {
     pub(super) fn new(start: Duration, recovery: Duration) -> RecoveryClock {
-        RecoveryClock { start, recovery, progress: Progress::default() }
+        RecoveryClock {
+            start,
+            recovery,
+            progress: Progress::default(),
+            countdowns: BTreeMap::new(),
+            counted_down: Duration::ZERO,
+        }
     }
 
     pub(super) fn record(&mut self, worker: Worker, event: &Event) {
         self.progress.update(Duration::from_nanos(event.time), Some(worker), event);
     }
 
-    /// Returns the time at which the phase ends, unless there is further progress.
-    pub(super) fn end(&mut self) -> Duration {
-        self.standstill().min(self.start + limit(self.recovery))
+    /// Takes the error of an operation, and the last answer that it has got.
+    pub(super) fn record_refusal(&mut self, worker: Worker, error: &str, answer: &str, now: impl Fn() -> Duration) {
+        // Each of the two may begin with a number, which then needs a name of its own.
+        if self.countdowns.entry(worker).or_default().advances(&format!("_error {error} _answer {answer}")) {
+            self.counted_down = now();
+        }
     }
 
-    /// Returns the time at which progress will have ceased for too long.
-    pub(super) fn standstill(&mut self) -> Duration {
-        self.progress.latest(self.start) + self.recovery
+    /// Returns the progress that still goes on at this time, if any does.
+    pub(super) fn headway(&mut self, now: Duration) -> Option<Headway> {
+        if now < self.progress.latest(self.start) + self.recovery {
+            return Some(Headway::Successes);
+        }
+        (now < self.counted_down + self.recovery).then_some(Headway::Countdown)
+    }
+
+    /// Returns the time at which the phase ends, unless there is further progress.
+    pub(super) fn end(&mut self) -> Duration {
+        let standstill = self.progress.latest(self.start).max(self.counted_down) + self.recovery;
+        standstill.min(self.start + limit(self.recovery))
     }
 }

@@ -40,7 +40,7 @@ impl Definition for ActionFault {
         must_be_named: true,
         ..About::new(
             "action",
-            "Perform an action that the system's file declares, such as a compaction (not for state machines)",
+            "Perform an action that the system's file declares, such as a compaction",
             (60, 120, 150),
         )
     };

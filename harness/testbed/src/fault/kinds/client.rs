@@ -66,11 +66,7 @@ pub enum ClientTrouble {
 impl Definition for ClientFault {
     const ABOUT: &'static About = &About {
         preparation: Some(Preparation::ClientProcesses),
-        ..About::new(
-            "client",
-            "Disconnect, stop or kill clients (not for state machines or on remote hosts)",
-            (200, 90, 160),
-        )
+        ..About::new("client", "Disconnect, stop or kill clients", (200, 90, 160))
     };
 
     type Target = ClientTargets;

@@ -59,7 +59,7 @@ impl Definition for CpuFault {
     const ABOUT: &'static About = &About {
         on_hosts: true,
         missing: || doctor::missing(doctor::stops),
-        ..About::new("cpu", "Limit the CPU time of processes (not for state machines)", (220, 180, 40))
+        ..About::new("cpu", "Limit the CPU time of processes", (220, 180, 40))
     };
 
     type Target = Targets;

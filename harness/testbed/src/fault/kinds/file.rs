@@ -60,11 +60,7 @@ impl Definition for FileFault {
         hits_dead_nodes: true,
         preparation: Some(Preparation::DiskLayer),
         missing: || doctor::missing(doctor::fuse),
-        ..About::new(
-            FAULT,
-            "Flip a bit of a file, truncate or remove it, or put an older copy back (not for state machines)",
-            (170, 110, 20),
-        )
+        ..About::new(FAULT, "Flip a bit of a file, truncate or remove it, or put an older copy back", (170, 110, 20))
     };
 
     type Target = Targets;

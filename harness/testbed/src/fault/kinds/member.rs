@@ -33,8 +33,7 @@ impl Definition for MemberFault {
         simulated: Some("removed"),
         ..About::new(
             "member",
-            "Remove a node from the cluster, and let it join again with an empty disk (not on remote hosts; only \
-             systems with dynamic membership)",
+            "Remove a node from the cluster, and let it join again with an empty disk, if the system can",
             (120, 120, 40),
         )
     };

@@ -47,7 +47,7 @@ impl Definition for MemoryFault {
         on_simulated_programs: false,
         on_hosts: true,
         missing: || doctor::missing(doctor::memory),
-        ..About::new("memory", "Limit the memory of processes, which may crash them (not in simulation)", (60, 150, 90))
+        ..About::new("memory", "Limit the memory of processes, which may crash them", (60, 150, 90))
     };
 
     type Target = Targets;

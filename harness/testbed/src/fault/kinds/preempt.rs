@@ -36,7 +36,7 @@ impl Definition for PreemptFault {
         on_processes: false,
         may_wait_in_vain: true,
         must_be_named: true,
-        ..About::new(FAULT, "Let threads overtake each other (only for simulated programs)", (90, 190, 205))
+        ..About::new(FAULT, "Let threads overtake each other", (90, 190, 205))
     };
 
     type Target = Targets;

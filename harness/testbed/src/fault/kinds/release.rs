@@ -35,11 +35,7 @@ pub struct DowngradeFault(pub Targets);
 impl Definition for UpgradeFault {
     const ABOUT: &'static About = &About {
         must_be_named: true,
-        ..About::new(
-            "upgrade",
-            "Restart nodes one by one in a newer release (not for state machines or on remote hosts)",
-            (40, 160, 60),
-        )
+        ..About::new("upgrade", "Restart nodes one by one in a newer release", (40, 160, 60))
     };
 
     type Target = Targets;
@@ -68,11 +64,7 @@ impl Definition for UpgradeFault {
 impl Definition for DowngradeFault {
     const ABOUT: &'static About = &About {
         must_be_named: true,
-        ..About::new(
-            "downgrade",
-            "Restart nodes one by one in an older release (not for state machines or on remote hosts)",
-            (130, 160, 40),
-        )
+        ..About::new("downgrade", "Restart nodes one by one in an older release", (130, 160, 40))
     };
 
     type Target = Targets;

@@ -23,11 +23,7 @@ pub struct ResetFault(pub Targets);
 impl Definition for ResetFault {
     const ABOUT: &'static About = &About {
         missing: || doctor::missing(doctor::resets),
-        ..About::new(
-            "reset",
-            "Reset TCP connections between nodes (not for state machines or on remote hosts)",
-            (0, 160, 160),
-        )
+        ..About::new("reset", "Reset TCP connections between nodes", (0, 160, 160))
     };
 
     type Target = Targets;

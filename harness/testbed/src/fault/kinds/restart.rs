@@ -62,11 +62,7 @@ pub enum RestartPattern {
 impl Definition for RestartFault {
     const ABOUT: &'static About = &About {
         missing: || doctor::missing(doctor::stops),
-        ..About::new(
-            "restart",
-            "Kill and restart processes at once, one by one or repeatedly (not for state machines or on remote hosts)",
-            (235, 110, 60),
-        )
+        ..About::new("restart", "Kill and restart processes at once, one by one or repeatedly", (235, 110, 60))
     };
 
     type Target = Targets;

@@ -36,7 +36,7 @@ impl Definition for RestoreFault {
         missing: || doctor::missing(doctor::stops),
         ..About::new(
             "restore",
-            "Take a backup, and start all nodes from it on empty disks (not on remote hosts; only systems with backups)",
+            "Take a backup, and start all nodes from it on empty disks, if the system has backups",
             (90, 60, 130),
         )
     };

@@ -42,7 +42,7 @@ impl Definition for StallFault {
         must_be_named: true,
         preparation: Some(Preparation::DiskLayer),
         missing: || doctor::missing(doctor::fuse),
-        ..About::new(FAULT, "Hold one call on a file (not for state machines or on remote hosts)", (150, 120, 200))
+        ..About::new(FAULT, "Hold one call on a file", (150, 120, 200))
     };
 
     type Target = Targets;

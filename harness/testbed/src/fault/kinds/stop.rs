@@ -95,11 +95,7 @@ impl Definition for StopFault {
         on_hosts: true,
         keeps_down: true,
         missing: || doctor::missing(doctor::stops),
-        ..About::new(
-            "stop",
-            "Shut processes down (SIGTERM), and restart them later (not for state machines)",
-            (230, 130, 140),
-        )
+        ..About::new("stop", "Shut processes down (SIGTERM), and restart them later", (230, 130, 140))
     };
 
     type Target = Targets;

@@ -42,7 +42,7 @@ impl Definition for ThreadFault {
         may_wait_in_vain: true,
         on_hosts: true,
         missing: || doctor::missing(doctor::threads),
-        ..About::new("thread", "Stop one thread of a process (not for state machines)", (110, 160, 235))
+        ..About::new("thread", "Stop one thread of a process", (110, 160, 235))
     };
 
     type Target = Targets;

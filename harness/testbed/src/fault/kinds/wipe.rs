@@ -27,11 +27,7 @@ impl Definition for WipeFault {
         must_be_named: true,
         keeps_down: true,
         missing: || doctor::missing(doctor::stops),
-        ..About::new(
-            "wipe",
-            "Kill processes, and restart them with an empty disk (not for state machines)",
-            (110, 70, 70),
-        )
+        ..About::new("wipe", "Kill processes, and restart them with an empty disk", (110, 70, 70))
     };
 
     type Target = Targets;

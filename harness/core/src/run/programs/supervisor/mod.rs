@@ -32,8 +32,8 @@ const GUEST_ERRORS: &str = "errors";
 const MIN_PROGRESS: Duration = Duration::from_secs(4);
 
 /// The usual reasons why a system starts only on real processes.
-const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, and gets few \
-                           environment variables beside those that its file names as `{env:NAME}`.";
+const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, finds /run \
+                           empty, and gets few environment variables beside those that its file names as `{env:NAME}`.";
 
 /// Runs the world of an order, and writes its report.
 ///

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use grudge_reports::{FailureClass, Triage};
 use grudge_testbed::console::exit::Exit;
-use grudge_testing::generated::assert_current;
+use grudge_testing::generated::{assert_current, with_tables};
 use jiff::Timestamp;
 use serde::Deserialize;
 
@@ -75,13 +75,10 @@ fn the_catalogue_has_the_rows_of_today() {
     let page = fs::read_to_string(&file).expect("the catalogue can be read");
 
     let mut tables = tables().into_iter();
-    let mut paragraphs: Vec<String> = page.split("\n\n").map(str::to_owned).collect();
-    for paragraph in paragraphs.iter_mut().filter(|paragraph| paragraph.starts_with("| name |")) {
-        *paragraph = tables.next().expect("the page has no other table of names");
-    }
+    let current = with_tables(&page, |_, _| Some(tables.next().expect("the page has no other generated table")));
     assert_eq!(tables.next(), None, "the page lacks a table");
 
-    assert_current(&file, &paragraphs.join("\n\n"));
+    assert_current(&file, &current);
 }
 
 #[test]

@@ -1,0 +1,62 @@
+//! The ways in which a correct system may be too slow for its first trial. It then gets a second one that allows for it.
+
+use grudge_checkers::verdict::Verdict;
+use grudge_reports::Results;
+use grudge_testbed::finding::{CheckId, Findings};
+use grudge_testbed::spec::TestSpec;
+use grudge_workloads::operation::is_timeout;
+use grudge_workloads::planned;
+use jiff::SignedDuration;
+
+const LONG_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+/// Operations a second.
+const LOW_RATE: f64 = 20.0;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Slowness {
+    /// Calls time out.
+    Calls,
+    /// The last phase of a plan waits for the application to work off a backlog.
+    Backlog,
+}
+
+impl Slowness {
+    /// Returns what may explain the trouble of a trial. Slowness does not explain a wrong answer.
+    pub(super) fn of(results: &Results) -> Option<Slowness> {
+        if Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness) {
+            return None;
+        }
+
+        let mut errors = results.operations.values().flat_map(|calls| calls.errors.keys());
+        if errors.any(|error| is_timeout(error)) {
+            return Some(Slowness::Calls);
+        }
+
+        let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
+        let has_stalled = liveness.any(|record| record.verdict != Verdict::Valid);
+        (has_stalled && results.spec.workload == planned::NAME && results.total().ok > 0).then_some(Slowness::Backlog)
+    }
+
+    /// Changes a trial so that it allows for this. `usual` is the test that `grudge test` would run.
+    pub(super) fn allow(self, trial: TestSpec, usual: &TestSpec) -> TestSpec {
+        match self {
+            Slowness::Calls => TestSpec { timeout: LONG_TIMEOUT, ..trial },
+            Slowness::Backlog => TestSpec { rate: Some(LOW_RATE), recovery: usual.recovery, ..trial },
+        }
+    }
+
+    pub(super) fn sentence(self) -> &'static str {
+        match self {
+            Slowness::Calls => "Its calls can take longer than the usual timeout.",
+            Slowness::Backlog => "At the usual rate, it leaves a backlog for the last phase to wait for.",
+        }
+    }
+
+    /// Returns the option of `grudge test` that allows for this.
+    pub(super) fn option(self) -> String {
+        match self {
+            Slowness::Calls => format!("--timeout {LONG_TIMEOUT:#}"),
+            Slowness::Backlog => format!("--rate {LOW_RATE}"),
+        }
+    }
+}
