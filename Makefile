@@ -14,12 +14,13 @@
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
 # make install     the release binary into ~/.cargo/bin
 # make package     target/package/: a static binary and all that belongs to it, as an archive, a wheel and a Debian package
-# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: 20 minutes, as root;
+# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: 25 minutes, as root;
 #                  needs PORCUPINE=CHECKOUT and `go`; ONLY=logs for one
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-build how long the demo, the release and a user's crate take to build; BEFORE=PATH compares another checkout
-# make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours
+# make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours;
+#                      ONCE=1 for one search with all mechanisms: minutes
 # make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
 # make bench-maelstrom the rate of Maelstrom's `echo`, and the time to its first operation; NODE=PATH for another program
@@ -80,7 +81,7 @@ bench-clock: cargo
 
 MODE ?= sim
 bench-explore: build
-	python3 harness/benches/explore.py $(GRUDGE) $(MODE)
+	python3 harness/benches/explore.py $(GRUDGE) $(MODE) $(if $(ONCE),--summary --campaigns 1 --budget 120 --columns '+ feedback')
 
 bench-locks: build python
 	target/python/bin/python -B harness/benches/locks.py $(GRUDGE)

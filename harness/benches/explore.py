@@ -313,6 +313,15 @@ def print_table(rows: list[str], columns: list[str], outcomes: dict[Campaign, Ou
     print("| **mean** | " + " | ".join(f"{mean(column):.1f}" for column in columns) + " |")
 
 
+def print_summary(outcomes: dict[Campaign, Outcome]) -> None:
+    found = [outcome.seconds for outcome in outcomes.values() if outcome.seconds is not None]
+    missed = sorted({f"`{campaign.row}`" for campaign, outcome in outcomes.items() if outcome.seconds is None})
+    times = f"{median(list(outcomes.values())):.1f} s | {max(found, default=math.inf):.0f} s"
+
+    print("| found | missed | median | hardest of those found |\n|---|---|---:|---:|")
+    print(f"| {len(found)} of {len(outcomes)} | {', '.join(missed) or 'none'} | {times} |")
+
+
 def print_explored_rows(outcomes: dict[Campaign, Outcome], seed: int, budget: int) -> None:
     """Prints the campaigns of one seed as the table of `harness/suites/museum.toml`, from which the page gets them."""
     seconds = {campaign.row: outcome.seconds for campaign, outcome in outcomes.items() if campaign.seed == seed}
@@ -342,6 +351,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, help="campaigns at a time")
     parser.add_argument("--results", type=Path, default=Path(os.devnull))
     parser.add_argument("--keep", help="a store in which to keep the failing runs")
+    parser.add_argument("--summary", action="store_true", help="print one row for all campaigns")
     return parser.parse_args()
 
 
@@ -380,7 +390,11 @@ def main() -> None:
     with ThreadPoolExecutor(jobs, initializer=(lambda: take_core(free)) if options.mode == "museum" else None) as pool:
         outcomes = dict(zip(campaigns, pool.map(outcome_of, campaigns), strict=True))
 
-    print_table(rows, columns, outcomes)
+    if options.summary:
+        print_summary(outcomes)
+    else:
+        print_table(rows, columns, outcomes)
+
     if options.mode == "museum":
         print_explored_rows(outcomes, options.first_seed, budget)
 

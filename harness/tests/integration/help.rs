@@ -61,7 +61,20 @@ fn the_usual_faults_of_a_test_file_are_those_of_its_world() {
         let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
         results["spec"]["faults"].as_array().unwrap_or_else(|| panic!("{results}")).clone()
     };
-    assert_eq!(faults("['usual', 'member']", ""), faults("[]", "--faults usual,member"));
+    assert_eq!(faults("['usual', 'member']", "--quiet"), faults("[]", "--faults usual,member"));
+    assert!(faults("['none']", "--quiet").is_empty());
+}
+
+#[test]
+fn a_simulated_suite_takes_all_faults_of_its_own_world_for_a_test_file() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let files = [("t.toml", "system = 'raft'\nfaults = ['all']"), ("s.toml", "seeds = [1]\n[[test]]\nfile = 't.toml'")];
+    for (name, text) in files {
+        std::fs::write(folder.path().join(name), text).expect("a file");
+    }
+
+    let output = command(folder.path(), "suite s.toml --sim --list").output().expect("it runs");
+    assert!(output.status.success(), "{}", printed(&output));
 }
 
 #[test]

@@ -247,7 +247,11 @@ impl OperationLog {
 
     /// Gives an event the name of the client of an operation, unless that is the number of its process.
     pub(crate) fn name_client(&self, op: OpId, event: &mut Event) {
-        if let Some(name) = self.client_name(self.op(op).client).filter(|name| *name != event.process.to_string()) {
+        let is_earlier_write = op as usize >= self.operation_count();
+        let name =
+            if is_earlier_write { Some("before the log".to_owned()) } else { self.client_name(self.op(op).client) };
+
+        if let Some(name) = name.filter(|name| *name != event.process.to_string()) {
             event.extra.push((clients::NAME.to_owned(), name));
         }
     }

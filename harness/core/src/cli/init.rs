@@ -30,6 +30,7 @@ use self::slowness::Slowness;
 use super::next_step::suggest;
 use crate::lab::{Lab, Trial};
 use crate::run::programs;
+use crate::run::runner::history_file;
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
@@ -107,14 +108,16 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
 
     let slowness = trial.as_ref().ok().and_then(|tried| tried.slowness);
     let (exit, findings) = match trial {
-        Ok(Tried { results, .. }) => match judge(&system, &results, &store.join(results.spec.name()).join("latest")) {
-            (Exit::Valid, findings) => {
-                // The results have the system without its secrets.
-                let trial = TestSpec { system: for_trial(&system), ..results.spec };
-                (Exit::Valid, format!("{findings}\n{}", try_simulation(&trial, &store, &name)))
+        Ok(Tried { results, .. }) => {
+            match judge(&system, &results, slowness, &store.join(results.spec.name()).join("latest")) {
+                (Exit::Valid, findings) => {
+                    // The results have the system without its secrets.
+                    let trial = TestSpec { system: for_trial(&system), ..results.spec };
+                    (Exit::Valid, format!("{findings}\n{}", try_simulation(&trial, &store, &name)))
+                }
+                failed => failed,
             }
-            failed => failed,
-        },
+        }
         Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
         Err(refusal) => return Err(refusal),
     };
@@ -183,7 +186,7 @@ fn for_trial(system: &System) -> SystemRef {
 /// The last trial of a system.
 struct Tried {
     results: Results,
-    /// What this trial has allowed for, if that has helped.
+    /// What this trial has allowed for, unless its calls have timed out all the same.
     slowness: Option<Slowness>,
 }
 
@@ -195,14 +198,17 @@ fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual.clone() };
 
     let mut lab = Lab::clusters(1, store);
-    let mut run = |test: TestSpec| Ok::<_, Failure>(run_until_key_is_missed(&mut lab, test)?.keep(store)?.results);
+    let mut run = |test: TestSpec| -> Result<Tried, Failure> {
+        let run = run_until_key_is_missed(&mut lab, test)?.keep(store)?;
+        let slowness = Slowness::of(&run.results, &history_file::read(&run.folder.history())?);
+        Ok(Tried { results: run.results, slowness })
+    };
 
-    let results = run(trial.clone())?;
-    let Some(slowness) = Slowness::of(&results) else { return Ok(Tried { results, slowness: None }) };
+    let first = run(trial.clone())?;
+    let Some(slowness) = first.slowness else { return Ok(first) };
 
-    let results = run(slowness.allow(trial, &usual))?;
-    let has_helped = Slowness::of(&results).is_none();
-    Ok(Tried { results, slowness: has_helped.then_some(slowness) })
+    let second = run(slowness.allow(trial, &usual))?;
+    Ok(Tried { slowness: Some(slowness).filter(|_| second.slowness != Some(Slowness::Calls)), ..second })
 }
 
 /// Runs a trial, and others with the next seeds for as long as each key happens to be written before it is read. That
@@ -254,7 +260,7 @@ fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
 }
 
 /// Says whether the system works, and otherwise what is most likely wrong.
-fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
+fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &Path) -> (Exit, String) {
     let samples = errors_to_show(results, run);
     let errors = advice::on_errors(system, &samples);
     let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
@@ -266,7 +272,7 @@ fn judge(system: &System, results: &Results, run: &Path) -> (Exit, String) {
         refused.extend(errors);
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
-            false if Slowness::of(results) == Some(Slowness::Backlog) => {
+            false if slowness == Some(Slowness::Backlog) => {
                 "If the application is only slow to work off a backlog, test it with a lower --rate and a longer \
                  --recovery. Otherwise correct the requests in the client of your test, such as plan.py."
                     .into()

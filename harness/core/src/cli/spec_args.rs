@@ -99,9 +99,12 @@ impl SpecArgs {
             spec.workload.clone_from(workload);
         }
 
-        // A test has either random faults or a script.
         if let Some(menu) = self.fault_set() {
             spec.faults = menu.choices_of(backend, &spec.system);
+        }
+
+        // A test has either random faults or a script.
+        if self.faults.is_some() {
             spec.script.clear();
         }
 
@@ -174,8 +177,8 @@ impl SpecArgs {
     /// Returns the faults of `--faults`, or else those of a test file that has `usual` or `all`.
     fn fault_set(&self) -> Option<FaultSet> {
         let names = [self.system.as_str(), Version::split_off(&self.system).0];
-        let text = || names.into_iter().filter(|name| is_path(name)).find_map(|name| fs::read_to_string(name).ok());
-        self.faults.clone().or_else(|| FaultSet::of_test_file(&text()?).ok()?)
+        let mut files = names.into_iter().filter(|name| is_path(name)).map(Path::new);
+        self.faults.clone().or_else(|| files.find_map(FaultSet::of_test_at))
     }
 
     /// Returns true if the command line chooses a release.

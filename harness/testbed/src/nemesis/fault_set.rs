@@ -2,8 +2,9 @@
 //! `partition:leader` for that one, `kill@zab-established` for killing a node that reaches that failpoint,
 //! `power@rename` for cutting the power of a node just before or after it renames a file.
 
-use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
+use std::{fmt, fs};
 
 use clap::ValueEnum;
 use grudge_linux::disk::FileCall;
@@ -284,7 +285,7 @@ pub enum FaultSet {
 const SETS: [&str; 2] = ["usual", "all"];
 
 impl FaultSet {
-    /// Returns the `faults` of a test file if they have `usual` or `all`, whose meaning depends on the backend.
+    /// Returns the `faults` of a test file if they have `none`, or `usual` or `all`, whose meaning depends on the backend.
     ///
     /// # Errors
     /// Another entry is no fault.
@@ -294,9 +295,15 @@ impl FaultSet {
             faults: Vec<String>,
         }
 
-        let entries = toml::from_str(text).map(|Written { faults }| faults).unwrap_or_default();
-        let has_set = entries.iter().any(|entry| SETS.contains(&entry.as_str()));
+        let entries: Vec<String> = toml::from_str(text).map(|Written { faults }| faults).unwrap_or_default();
+        let has_set = entries == ["none"] || entries.iter().any(|entry| SETS.contains(&entry.as_str()));
         has_set.then(|| entries.join(",").parse()).transpose()
+    }
+
+    /// Does the same for a file whose mistakes are reported elsewhere.
+    #[must_use]
+    pub fn of_test_at(file: &Path) -> Option<FaultSet> {
+        FaultSet::of_test_file(&fs::read_to_string(file).ok()?).ok()?
     }
 
     /// Returns its entries for a backend and replicas of a protocol (none: an external system).

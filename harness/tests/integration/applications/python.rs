@@ -78,8 +78,10 @@ fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
 
 #[test]
 fn init_gives_a_backlog_a_second_trial() {
-    let Some(project) = counters("silent", "no") else { return };
-    project.expect("init kv.toml", 0, &["grudge test kv.toml --rate 20"]);
+    for plan in ["silent", "draining"] {
+        let Some(project) = counters(plan, "no") else { return };
+        project.expect("init kv.toml", 0, &["grudge test kv.toml --rate 20"]);
+    }
 }
 
 #[test]

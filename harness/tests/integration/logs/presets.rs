@@ -107,6 +107,13 @@ fn a_proposal_takes_the_columns_in_which_the_same_values_are_written_and_read() 
 }
 
 #[test]
+fn a_proposal_takes_no_column_for_a_body_whose_values_are_only_written_or_only_read() {
+    let log = "began,ended,verb,key,status,token,cache\n1,2,PUT,a,200,t1,\n3,4,GET,a,200,,HIT\n";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("the log needs the bodies"), "{refusal}");
+}
+
+#[test]
 fn a_proposal_is_tried_on_all_files_that_are_merged() {
     let folder = folder();
     let file = |name, row| write_file(&folder, name, &format!("began,ended,verb,key,status,sent,got\n{row}\n"));

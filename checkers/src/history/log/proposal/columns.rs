@@ -139,9 +139,9 @@ fn results_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option
     only(&reads.candidates(columns, Field::Result), |at| !reads.texts(at).is_disjoint(&written))
 }
 
-/// Returns the only candidate, or else the only one with a value that was both written and read.
+/// Returns the only candidate with a value that was both written and read. A token or a cache's status has none.
 fn only(candidates: &[usize], has_shared_value: impl Fn(usize) -> bool) -> Option<usize> {
-    let fitting = candidates.iter().copied().filter(|at| candidates.len() == 1 || has_shared_value(*at));
+    let fitting = candidates.iter().copied().filter(|at| has_shared_value(*at));
     if let [only] = Vec::from_iter(fitting)[..] { Some(only) } else { None }
 }
 

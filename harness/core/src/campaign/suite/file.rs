@@ -523,6 +523,9 @@ impl Reader<'_> {
         if let Some(workload) = workload {
             workload.clone_into(&mut spec.workload);
         }
+        if let Some(faults) = FaultSet::of_test_at(&path) {
+            spec.faults = faults.choices_of(self.backend, &spec.system);
+        }
 
         set.apply_to(&mut spec);
         Ok((TestSource::File { path: file, system: another }, spec))

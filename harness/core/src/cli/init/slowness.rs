@@ -1,9 +1,12 @@
 //! The ways in which a correct system may be too slow for its first trial. It then gets a second one that allows for it.
 
+use std::time::Duration;
+
+use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::Results;
 use grudge_testbed::finding::{CheckId, Findings};
-use grudge_testbed::spec::TestSpec;
+use grudge_testbed::spec::{TestSpec, to_std};
 use grudge_workloads::operation::is_timeout;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
@@ -22,7 +25,7 @@ pub(super) enum Slowness {
 
 impl Slowness {
     /// Returns what may explain the trouble of a trial. Slowness does not explain a wrong answer.
-    pub(super) fn of(results: &Results) -> Option<Slowness> {
+    pub(super) fn of(results: &Results, history: &History) -> Option<Slowness> {
         if Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness) {
             return None;
         }
@@ -32,9 +35,13 @@ impl Slowness {
             return Some(Slowness::Calls);
         }
 
+        // A backlog that is worked off in the end would be too long after a whole test.
+        let expected_end = to_std(results.spec.time) * 2;
+        let is_late = |event: &Event| event.kind == Kind::Fail && Duration::from_nanos(event.time) > expected_end;
         let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
-        let has_stalled = liveness.any(|record| record.verdict != Verdict::Valid);
-        (has_stalled && results.spec.workload == planned::NAME && results.total().ok > 0).then_some(Slowness::Backlog)
+
+        let has_waited = history.events.iter().any(is_late) || liveness.any(|record| record.verdict != Verdict::Valid);
+        (has_waited && results.spec.workload == planned::NAME && results.total().ok > 0).then_some(Slowness::Backlog)
     }
 
     /// Changes a trial so that it allows for this. `usual` is the test that `grudge test` would run.

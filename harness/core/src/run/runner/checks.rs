@@ -23,6 +23,7 @@ use nix::sys::signal::Signal;
 use super::caveats::{self, AnswerTally, Caveat};
 use super::check_outcome::CheckOutcome;
 use super::core::UnrecoveredWorker;
+use super::countdown::FallingNumber;
 use super::monitor::DetectedViolation;
 use super::outcome::RunOutcome;
 use super::recovery::{self, Headway, Recovery};
@@ -211,8 +212,10 @@ fn doubt_of_failure(
 
     if let Some(headway) = headway {
         let (sign, load) = match headway {
-            Headway::Successes => ("operations still succeeded", "--concurrency"),
-            Headway::Countdown => ("a number in the answers was still falling, as that of a backlog does", "--rate"),
+            Headway::Successes => ("operations still succeeded".to_owned(), "--concurrency"),
+            Headway::Countdown(FallingNumber { from, to }) => {
+                (format!("a number in the answers was still falling (from {from} to {to}) like a backlog"), "--rate")
+            }
         };
         return Some(CheckOutcome::TooLittle(format!(
             "{sign}, but {} of {} workers had not finished their last operations after {} s: raise --recovery, or lower {load}",

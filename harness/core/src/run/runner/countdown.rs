@@ -7,11 +7,18 @@ use std::collections::BTreeMap;
 /// does both equally often, and a backlog may grow for a moment.
 const FALLS_PER_RISE: u32 = 2;
 
-/// The numbers in the answers that one worker has got, by their names.
+/// The most numbers of one name that are watched in an answer. A long list has ids, and no counts.
+const MAX_NAMESAKES: usize = 8;
+
+/// The word before a number, and how many numbers of its text have had that word before.
+type Place = (String, usize);
+
+/// The numbers in the answers that one worker has got.
 #[derive(Default)]
-pub(super) struct Countdown(BTreeMap<String, Course>);
+pub(super) struct Countdown(BTreeMap<Place, Course>);
 
 struct Course {
+    first: u64,
     last: u64,
     lowest: u64,
     falls: u32,
@@ -19,23 +26,35 @@ struct Course {
 }
 
 impl Countdown {
-    /// Takes the next answer, and returns true if a number that counts down is lower in it than ever before.
-    pub(super) fn advances(&mut self, answer: &str) -> bool {
-        // Names that do not come again are forgotten, since a random text has ever new ones.
+    /// Takes the next answer, and returns the number that counts down and is lower in it than ever before, if one is.
+    pub(super) fn advance(&mut self, answer: &str) -> Option<FallingNumber> {
+        // Places that do not come again are forgotten, since a random text has ever new ones.
         let mut earlier = std::mem::take(&mut self.0);
-        let mut has_advanced = false;
+        let mut falling = None;
 
-        for (name, number) in named_numbers(answer) {
-            let mut course =
-                earlier.remove(name).unwrap_or(Course { last: number, lowest: number, falls: 0, rises: 0 });
-            has_advanced |= course.advances(number);
-            self.0.insert(name.to_owned(), course);
+        for (place, number) in numbers(answer) {
+            let mut course = earlier.remove(&place).unwrap_or(Course::at(number));
+            if course.advances(number) {
+                falling = Some(FallingNumber { from: course.first, to: number });
+            }
+            self.0.insert(place, course);
         }
-        has_advanced
+        falling
     }
 }
 
+/// A number that counts down.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FallingNumber {
+    pub(crate) from: u64,
+    pub(crate) to: u64,
+}
+
 impl Course {
+    fn at(number: u64) -> Course {
+        Course { first: number, last: number, lowest: number, falls: 0, rises: 0 }
+    }
+
     fn advances(&mut self, number: u64) -> bool {
         self.falls += u32::from(number < self.last);
         self.rises += u32::from(number > self.last);
@@ -47,16 +66,24 @@ impl Course {
     }
 }
 
-/// Returns the first whole number after each word of a text, with that word as its name.
-fn named_numbers(text: &str) -> BTreeMap<&str, u64> {
+/// Returns the whole numbers of a text, which may have a unit.
+fn numbers(text: &str) -> Vec<(Place, u64)> {
     let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty());
 
-    let mut numbers = BTreeMap::new();
+    let mut numbers = Vec::new();
+    let mut namesakes = BTreeMap::<&str, usize>::new();
     let mut name = "";
+
     for word in words {
-        match word.parse() {
-            Ok(number) => drop(numbers.entry(name).or_insert(number)),
-            Err(_) => name = word,
+        let Ok(number) = word.trim_end_matches(char::is_alphabetic).parse() else {
+            name = word;
+            continue;
+        };
+
+        let count = namesakes.entry(name).or_default();
+        if *count < MAX_NAMESAKES {
+            numbers.push(((name.to_owned(), *count), number));
+            *count += 1;
         }
     }
     numbers
@@ -69,7 +96,12 @@ mod tests {
     /// Returns the positions of the answers that are progress.
     fn progress(answers: impl IntoIterator<Item = String>) -> Vec<usize> {
         let mut countdown = Countdown::default();
-        answers.into_iter().enumerate().filter(|(_, answer)| countdown.advances(answer)).map(|(at, _)| at).collect()
+        answers
+            .into_iter()
+            .enumerate()
+            .filter(|(_, answer)| countdown.advance(answer).is_some())
+            .map(|(at, _)| at)
+            .collect()
     }
 
     #[test]
@@ -79,8 +111,16 @@ mod tests {
     }
 
     #[test]
-    fn the_number_may_come_first() {
-        assert_eq!(progress([3, 2, 1].map(|left| format!("{left} jobs are pending"))), [1, 2]);
+    fn the_number_may_stand_anywhere_and_have_a_unit() {
+        for form in [
+            "NUMBER jobs are pending",
+            "queue 1: NUMBER pending",
+            "lag NUMBERms",
+            r#"[{"pending":0},{"pending":NUMBER}]"#,
+        ] {
+            let answer = |left: &str| form.replace("NUMBER", left);
+            assert_eq!(progress(["3", "2", "1"].map(answer)), [1, 2], "{form}");
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use grudge_checkers::history::Event;
 use grudge_workloads::generator::{Progress, Worker};
 
 use super::core::UnrecoveredWorker;
-use super::countdown::Countdown;
+use super::countdown::{Countdown, FallingNumber};
 
 /// The phase lasts at most this multiple of `--recovery`.
 const MAX_STRETCH: u32 = 4;
@@ -37,7 +37,7 @@ pub(crate) struct Recovery {
 pub(crate) enum Headway {
     Successes,
     /// Operations fail, but their answers have a [`Countdown`].
-    Countdown,
+    Countdown(FallingNumber),
 }
 
 /// Decides when a recovery phase ends.
@@ -47,8 +47,8 @@ pub(super) struct RecoveryClock {
     recovery: Duration,
     progress: Progress,
     countdowns: BTreeMap<Worker, Countdown>,
-    /// The time at which one of them has last advanced.
-    counted_down: Duration,
+    /// The time at which one of them has last advanced, and its number.
+    counted_down: Option<(Duration, FallingNumber)>,
 }
 
 impl RecoveryClock {
@@ -58,7 +58,7 @@ impl RecoveryClock {
             recovery,
             progress: Progress::default(),
             countdowns: BTreeMap::new(),
-            counted_down: Duration::ZERO,
+            counted_down: None,
         }
     }
 
@@ -69,8 +69,9 @@ impl RecoveryClock {
     /// Takes the error of an operation, and the last answer that it has got.
     pub(super) fn record_refusal(&mut self, worker: Worker, error: &str, answer: &str, now: impl Fn() -> Duration) {
         // Each of the two may begin with a number, which then needs a name of its own.
-        if self.countdowns.entry(worker).or_default().advances(&format!("_error {error} _answer {answer}")) {
-            self.counted_down = now();
+        let text = format!("_error {error} _answer {answer}");
+        if let Some(number) = self.countdowns.entry(worker).or_default().advance(&text) {
+            self.counted_down = Some((now(), number));
         }
     }
 
@@ -79,12 +80,13 @@ impl RecoveryClock {
         if now < self.progress.latest(self.start) + self.recovery {
             return Some(Headway::Successes);
         }
-        (now < self.counted_down + self.recovery).then_some(Headway::Countdown)
+        self.counted_down.filter(|(at, _)| now < *at + self.recovery).map(|(_, number)| Headway::Countdown(number))
     }
 
     /// Returns the time at which the phase ends, unless there is further progress.
     pub(super) fn end(&mut self) -> Duration {
-        let standstill = self.progress.latest(self.start).max(self.counted_down) + self.recovery;
+        let counted_down = self.counted_down.map(|(at, _)| at).unwrap_or_default();
+        let standstill = self.progress.latest(self.start).max(counted_down) + self.recovery;
         standstill.min(self.start + limit(self.recovery))
     }
 }

@@ -65,7 +65,7 @@ impl Definition for MessageFault {
         hits_dead_nodes: true,
         ..About::new(
             "messages",
-            "Drop, delay or duplicate the messages of one type (of Maelstrom's nodes, and of simulated state machines)",
+            "Drop, delay or duplicate the messages of one type between Maelstrom's nodes or simulated state machines",
             (150, 110, 40),
         )
     };

@@ -163,8 +163,7 @@ impl Definition for PacketFault {
         missing: || doctor::missing(doctor::packets),
         ..About::new(
             "packets",
-            "Lose, delay, reorder or duplicate packets, corrupt them or limit their rate (the last two not in \
-             simulation; none on remote hosts)",
+            "Lose, delay, reorder or duplicate packets; on real processes, also corrupt them or limit their rate",
             (180, 120, 230),
         )
     };
