@@ -15,9 +15,14 @@ type Place = (String, usize);
 
 /// The numbers in the answers that one worker has got.
 #[derive(Default)]
-pub(super) struct Countdown(BTreeMap<Place, Course>);
+pub(super) struct Countdown {
+    answers: u32,
+    courses: BTreeMap<Place, Course>,
+}
 
 struct Course {
+    /// The number of answers in a row that have had it.
+    answers: u32,
     first: u64,
     last: u64,
     lowest: u64,
@@ -28,16 +33,20 @@ struct Course {
 impl Countdown {
     /// Takes the next answer, and returns the number that counts down and is lower in it than ever before, if one is.
     pub(super) fn advance(&mut self, answer: &str) -> Option<FallingNumber> {
+        self.answers += 1;
+
         // Places that do not come again are forgotten, since a random text has ever new ones.
-        let mut earlier = std::mem::take(&mut self.0);
+        let mut earlier = std::mem::take(&mut self.courses);
         let mut falling = None;
 
         for (place, number) in numbers(answer) {
             let mut course = earlier.remove(&place).unwrap_or(Course::at(number));
-            if course.advances(number) {
+
+            // A part of a random id is a number now and then, and may then fall by chance.
+            if course.advances(number) && course.answers > self.answers / 2 {
                 falling = Some(FallingNumber { from: course.first, to: number });
             }
-            self.0.insert(place, course);
+            self.courses.insert(place, course);
         }
         falling
     }
@@ -52,10 +61,11 @@ pub(crate) struct FallingNumber {
 
 impl Course {
     fn at(number: u64) -> Course {
-        Course { first: number, last: number, lowest: number, falls: 0, rises: 0 }
+        Course { answers: 0, first: number, last: number, lowest: number, falls: 0, rises: 0 }
     }
 
     fn advances(&mut self, number: u64) -> bool {
+        self.answers += 1;
         self.falls += u32::from(number < self.last);
         self.rises += u32::from(number > self.last);
         self.last = number;
@@ -126,6 +136,11 @@ mod tests {
     #[test]
     fn a_number_that_goes_up_and_down_is_no_progress_at_its_lowest() {
         assert!(progress([5, 9, 4, 8, 3, 7, 2].map(|took| format!("pending 3, took {took}"))).is_empty());
+    }
+
+    #[test]
+    fn an_id_that_is_a_number_now_and_then_is_no_progress() {
+        assert!(progress(["a1f3", "c07b", "962a", "715f", "e5d1"].map(|id| format!("id {id}"))).is_empty());
     }
 
     #[test]
