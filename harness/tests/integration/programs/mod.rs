@@ -105,6 +105,20 @@ fn a_correct_server_survives_each_fault_and_repeats() {
 }
 
 #[test]
+fn a_program_finds_the_folders_of_run_without_their_contents() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let folder = match tempfile::tempdir_in("/run") {
+        Ok(folder) => folder,
+        Err(error) => return grudge_testing::skip("root", format!("/run is not writable: {error}")),
+    };
+    fs::write(folder.path().join("socket"), "").expect("a temporary file");
+
+    let start = format!(r#"["sh", "-c", "rmdir {} && exec $0 $@", "python3","#, folder.path().display());
+    checkout.write("mine.toml", &SYSTEM.replace(r#"["python3","#, &start));
+    checkout.run("sim mine.toml --faults none --time 2s --seed 1", 0);
+}
+
+#[test]
 fn a_race_between_two_threads_shows_when_they_are_preempted() {
     let Some(checkout) = Checkout::new("racy") else { return };
     let line = "sim mine.toml --time 30s --rate 20 --keys 1 --concurrency 3 --fault-gap 100ms --seed 1";

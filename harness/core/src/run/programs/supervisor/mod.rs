@@ -3,10 +3,10 @@
 //! It starts no thread and no other process, since each would take a process id that the programs should get.
 
 mod inspection;
+mod run_directory;
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -20,7 +20,6 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::store;
 use grudge_testbed::store::functions::{self, FunctionRow};
 use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World};
-use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 
 use super::order::{Order, Report};
@@ -32,8 +31,9 @@ const GUEST_ERRORS: &str = "errors";
 const MIN_PROGRESS: Duration = Duration::from_secs(4);
 
 /// The usual reasons why a system starts only on real processes.
-const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, finds /run \
-                           empty, and gets few environment variables beside those that its file names as `{env:NAME}`.";
+const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches nothing outside its cluster, finds only \
+                           empty folders in /run, and gets few environment variables beside those that its \
+                           file names as `{env:NAME}`.";
 
 /// Runs the world of an order, and writes its report.
 ///
@@ -48,7 +48,8 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
 
     let folder = if sandbox::is_bare() { order.folder.as_path() } else { Path::new(FOLDER_INSIDE) };
     if !sandbox::is_bare() {
-        show_folder(&order.folder).with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
+        run_directory::replace(&order.folder)
+            .with_context(|| format!("cannot mount the run's folder at {FOLDER_INSIDE}"))?;
     }
 
     let files = folder.join(store::WORLD);
@@ -116,23 +117,6 @@ pub(crate) fn run(order: &Order) -> Result<Exit, Failure> {
     let report = Report { record, halt, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
-}
-
-/// Mounts the run's folder at its fixed path. The machine's `/run`, whose sockets lead out of the world, is hidden.
-fn show_folder(folder: &Path) -> anyhow::Result<()> {
-    use std::os::fd::AsRawFd;
-
-    // The folder itself may lie there.
-    let folder = File::open(folder)?;
-    let nothing = None::<&str>;
-    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))?;
-
-    fs::create_dir(FOLDER_INSIDE)?;
-    fs::create_dir("/run/lock")?;
-    fs::set_permissions("/run/lock", fs::Permissions::from_mode(0o1777))?;
-
-    let source = format!("/proc/self/fd/{}", folder.as_raw_fd());
-    Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
 }
 
 /// Returns none for a run that is given up.
