@@ -23,10 +23,11 @@ versions = ["1.0", "1.1", "1.2"]
 from = [{ folder = "kv-{release}" }]
 "#;
 
+/// Few operations are local reads, and a run in which none of them succeeds has no verdict. So it must not be shorter.
 const TEST: &str = r#"
 system = "systems/kv.toml@1.2"
 workload = "set"
-time = "700ms"
+time = "2s"
 rate = 200.0
 script = [{ when = { acknowledged = 10 }, fault = { kill = "all" }, hold = "10ms", anyway = true }]
 "#;
