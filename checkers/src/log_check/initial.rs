@@ -107,7 +107,7 @@ pub(super) fn warning_of_missing_writes(verdict: &Verdict, unexplained_values: u
 
 /// Explains the writes of a counterexample that no row has, if there are any.
 pub(super) fn note_on_writes(log: &OperationLog, shown: &[OpId]) -> Option<String> {
-    let has_earlier_write = shown.iter().any(|op| *op as usize >= log.operation_count());
+    let has_earlier_write = shown.iter().any(|op| log.is_earlier_write(*op));
     has_earlier_write.then(|| {
         "a write without a row stands for the value that the key had at first, and it had only one; if a file with \
          writes is missing, add that"

@@ -180,9 +180,8 @@ impl Trial<'_> {
             return None;
         }
 
-        let loose = Timeline::loose(self.log, self.log.ops(), order.skew);
-        let outcome = self.on_timeline(&loose, bounds);
-        (outcome.is_invalid() && self.is_certain(&outcome, &loose, order)).then_some(outcome)
+        // A loose timeline claims only what the times prove.
+        Some(self.on_loose(order, bounds)).filter(Outcome::is_invalid)
     }
 
     pub(super) fn is_certain(&self, outcome: &Outcome, timeline: &Timeline<'_>, order: &HappenedBefore) -> bool {

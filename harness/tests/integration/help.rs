@@ -48,36 +48,6 @@ fn a_search_of_the_system_itself_is_suggested_unless_options_have_changed_it() {
 }
 
 #[test]
-fn the_usual_faults_of_a_test_file_are_those_of_its_world() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let faults = |entries: &str, options: &str| {
-        std::fs::write(
-            folder.path().join("t.toml"),
-            format!("system = 'raft'\ntime = '5s'\nrate = 20\nfaults = {entries}"),
-        )
-        .expect("a file");
-        let output =
-            command(folder.path(), &format!("sim t.toml --seed 1 {options} --json")).output().expect("it runs");
-        let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
-        results["spec"]["faults"].as_array().unwrap_or_else(|| panic!("{results}")).clone()
-    };
-    assert_eq!(faults("['usual', 'member']", "--quiet"), faults("[]", "--faults usual,member"));
-    assert!(faults("['none']", "--quiet").is_empty());
-}
-
-#[test]
-fn a_simulated_suite_takes_all_faults_of_its_own_world_for_a_test_file() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let files = [("t.toml", "system = 'raft'\nfaults = ['all']"), ("s.toml", "seeds = [1]\n[[test]]\nfile = 't.toml'")];
-    for (name, text) in files {
-        std::fs::write(folder.path().join(name), text).expect("a file");
-    }
-
-    let output = command(folder.path(), "suite s.toml --sim --list").output().expect("it runs");
-    assert!(output.status.success(), "{}", printed(&output));
-}
-
-#[test]
 fn the_suggestions_lead_from_a_failed_seed_to_a_bug_report() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let suggestion = |line: &str| {

@@ -184,3 +184,16 @@ fn an_interrupted_replay_does_not_say_that_all_tries_were_valid() {
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).expect("it is still there");
     assert_eq!(replay.wait().expect("it ends").code(), Some(2));
 }
+
+#[test]
+fn the_usual_faults_of_a_test_file_are_those_of_its_world() {
+    let faults = |entries: &str, options: &str| {
+        let file = format!("system = 'raft'\ntime = '5s'\nrate = 20\nfaults = {entries}");
+        let (output, _) = crate::binary::run(&file, &format!("sim test.toml --seed 1 {options} --json"), 0);
+
+        let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        results["spec"]["faults"].as_array().unwrap_or_else(|| panic!("{results}")).clone()
+    };
+    assert_eq!(faults("['usual', 'member']", "--quiet"), faults("[]", "--faults usual,member"));
+    assert!(faults("['none']", "--quiet").is_empty());
+}

@@ -195,3 +195,15 @@ fn a_test_that_cannot_be_simulated_is_refused_with_its_line() {
     assert_eq!(output.status.code(), Some(254), "{}", printed(&output));
     assert!(text(&output.stderr).contains("line 4"), "{}", printed(&output));
 }
+
+#[test]
+fn a_simulated_suite_takes_all_faults_of_its_own_world_for_a_test_file() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let files = [("t.toml", "system = 'raft'\nfaults = ['all']"), ("s.toml", "seeds = [1]\n[[test]]\nfile = 't.toml'")];
+    for (name, text) in files {
+        fs::write(folder.path().join(name), text).expect("a file");
+    }
+
+    let output = binary::command(folder.path(), "suite s.toml --sim --list").output().expect("it runs");
+    assert!(output.status.success(), "{}", printed(&output));
+}

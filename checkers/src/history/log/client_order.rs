@@ -42,21 +42,21 @@ impl OperationLog {
         }
 
         let mut edges = Vec::new();
-        for (calls, margin) in self.calls_by_client().filter(|(_, margin)| is_wanted(*margin)) {
+        for (calls, margin) in self.calls_by_client(is_wanted) {
             self.link(&self.in_turn(calls, margin), margin, &mut edges);
         }
         edges
     }
 
-    /// Returns the sorted calls of each client, with its margin.
-    fn calls_by_client(&self) -> impl Iterator<Item = (Vec<Call>, i64)> {
+    /// Returns the sorted calls of each client whose margin is wanted, with that margin.
+    fn calls_by_client(&self, is_wanted: impl Fn(i64) -> bool) -> impl Iterator<Item = (Vec<Call>, i64)> {
         let mut by_client = vec![Vec::new(); self.clients.len()];
         for (node, op) in (0..).zip(self.nodes()).filter(|(_, op)| op.client != NONE) {
             by_client[op.client as usize].push(node);
         }
 
-        (0..).zip(by_client).map(|(client, nodes)| {
-            let margin = self.margins.get(&client).copied().unwrap_or(0);
+        let margins = (0..).map(|client| self.margins.get(&client).copied().unwrap_or(0));
+        margins.zip(by_client).filter(move |(margin, _)| is_wanted(*margin)).map(|(margin, nodes)| {
             let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node, margin)));
             calls.sort();
             (calls, margin)
@@ -79,7 +79,7 @@ impl OperationLog {
 
     /// Names the two successive calls of one client that overlap the most, if any do.
     pub(crate) fn overlapping_calls(&self) -> Option<String> {
-        let worst = self.calls_by_client().filter_map(|(mut calls, margin)| {
+        let worst = self.calls_by_client(|_| true).filter_map(|(mut calls, margin)| {
             calls.retain(|call| self.relay(call.node).is_none() && self.has_end(call));
             self.overlaps(&calls, margin).max_by_key(|[earlier, later]| earlier.end - later.start)
         });

@@ -207,7 +207,7 @@ impl OperationLog {
         self.store.fill(op, is_completion, event);
         event.process =
             Process::Client(self.clients.get(self.op(op).client as usize).map_or(0, |client| client.number));
-        if self.is_keyed && (op as usize) < self.operation_count() {
+        if self.is_keyed && !self.is_earlier_write(op) {
             extract_key(event);
         }
     }
@@ -235,6 +235,11 @@ impl OperationLog {
         self.store.push(LoggedOp { f, key, ..LoggedOp::between(BEFORE_ALL, BEFORE_ALL) }, &details);
     }
 
+    /// Returns true for a write that no row has, and that stands for the first value of its key.
+    pub(crate) fn is_earlier_write(&self, op: OpId) -> bool {
+        op as usize >= self.operation_count()
+    }
+
     pub(crate) fn client_name(&self, client: u32) -> Option<String> {
         let Client { name, file, .. } = self.clients.get(client as usize)?;
         Some(file.map_or_else(|| name.clone(), |file| format!("{name} of {}", self.files[file].name)))
@@ -247,9 +252,11 @@ impl OperationLog {
 
     /// Gives an event the name of the client of an operation, unless that is the number of its process.
     pub(crate) fn name_client(&self, op: OpId, event: &mut Event) {
-        let is_earlier_write = op as usize >= self.operation_count();
-        let name =
-            if is_earlier_write { Some("before the log".to_owned()) } else { self.client_name(self.op(op).client) };
+        let name = if self.is_earlier_write(op) {
+            Some("before the log".to_owned())
+        } else {
+            self.client_name(self.op(op).client)
+        };
 
         if let Some(name) = name.filter(|name| *name != event.process.to_string()) {
             event.extra.push((clients::NAME.to_owned(), name));

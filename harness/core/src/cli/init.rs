@@ -30,7 +30,6 @@ use self::slowness::Slowness;
 use super::next_step::suggest;
 use crate::lab::{Lab, Trial};
 use crate::run::programs;
-use crate::run::runner::history_file;
 
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
@@ -200,7 +199,7 @@ fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let mut lab = Lab::clusters(1, store);
     let mut run = |test: TestSpec| -> Result<Tried, Failure> {
         let run = run_until_key_is_missed(&mut lab, test)?.keep(store)?;
-        let slowness = Slowness::of(&run.results, &history_file::read(&run.folder.history())?);
+        let slowness = Slowness::of(&run.results, &run.folder)?;
         Ok(Tried { results: run.results, slowness })
     };
 

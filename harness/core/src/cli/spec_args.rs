@@ -4,6 +4,7 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use clap::Args;
 use clap::builder::TypedValueParser;
@@ -12,7 +13,7 @@ use grudge_testbed::console::logging;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
-use grudge_testbed::spec::{Overrides, TestSpec, fresh_seed, open_system, warn_of_mistakes};
+use grudge_testbed::spec::{Overrides, TestFile, TestSpec, fresh_seed, open_system, warn_of_mistakes};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
 use grudge_testbed::system::{System, SystemRef, Version, compose, is_path};
 use toml::Table;
@@ -56,12 +57,16 @@ pub(super) struct SpecArgs {
     /// The system, if another command has described it.
     #[arg(skip)]
     described: Option<System>,
+    /// What the positional argument names, once it has been read.
+    #[arg(skip)]
+    requested: OnceLock<RequestedTest>,
 }
 
 /// The test that the arguments name.
+#[derive(Debug)]
 enum RequestedTest {
     /// A test.
-    Test(Box<TestSpec>),
+    Test(Box<TestFile>),
     /// The default test of a system.
     System(SystemRef),
 }
@@ -79,6 +84,7 @@ impl SpecArgs {
             client: None,
             without_bugs: false,
             described: Some(system),
+            requested: OnceLock::new(),
         }
     }
 
@@ -160,7 +166,8 @@ impl SpecArgs {
             return Ok(BackendKind::Programs);
         }
 
-        // The test is read again, so what it has to say about its file is said only then.
+        // The file's warnings are printed when it is first read. Those of the options come when the test is resolved again.
+        self.requested_test()?;
         let spec = logging::silently(|| self.resolve(BackendKind::Simulation, None))?;
         Ok(sim::backend_for(&spec))
     }
@@ -170,15 +177,19 @@ impl SpecArgs {
         let has_settings = Overrides { time: None, ..self.options.clone() } != Overrides::default();
         let is_changed = has_settings || self.workload.is_some() || self.client.is_some() || self.described.is_some();
 
-        let is_system = || matches!(logging::silently(|| self.requested_test()), Ok(RequestedTest::System(_)));
-        (!is_changed && is_system()).then_some(&self.system)
+        (!is_changed && self.names_system()).then_some(&self.system)
+    }
+
+    fn names_system(&self) -> bool {
+        matches!(self.requested_test(), Ok(RequestedTest::System(_)))
     }
 
     /// Returns the faults of `--faults`, or else those of a test file that has `usual` or `all`.
     fn fault_set(&self) -> Option<FaultSet> {
-        let names = [self.system.as_str(), Version::split_off(&self.system).0];
-        let mut files = names.into_iter().filter(|name| is_path(name)).map(Path::new);
-        self.faults.clone().or_else(|| files.find_map(FaultSet::of_test_at))
+        self.faults.clone().or_else(|| match self.requested_test() {
+            Ok(RequestedTest::Test(file)) => file.fault_set.clone(),
+            _ => None,
+        })
     }
 
     /// Returns true if the command line chooses a release.
@@ -190,7 +201,7 @@ impl SpecArgs {
     pub(super) fn unsupported(&self) -> Unsupported {
         let are_named = match self.fault_set() {
             Some(menu) => matches!(menu, FaultSet::These(_)),
-            None => !matches!(self.requested_test(), Ok(RequestedTest::System(_))),
+            None => !self.names_system(),
         };
         if are_named { Unsupported::Refuse } else { Unsupported::LeaveOut }
     }
@@ -208,13 +219,15 @@ impl SpecArgs {
     /// Returns the test that the options change: that of a file, or the default test of a system.
     fn base_test(&self, backend: BackendKind, hosts: Option<usize>) -> Result<TestSpec, Failure> {
         match (self.requested_test()?, &self.another) {
-            (RequestedTest::Test(spec), None) => Ok(*spec),
+            (RequestedTest::Test(file), None) => Ok(file.spec.clone()),
 
-            (RequestedTest::Test(spec), Some(another)) => Ok(spec.with_system(open_system(another, Path::new(""))?)),
+            (RequestedTest::Test(file), Some(another)) => {
+                Ok(file.spec.clone().with_system(open_system(another, Path::new(""))?))
+            }
 
             // The number of nodes is passed here because the default number of workers follows from it.
             (RequestedTest::System(system_ref), None) => {
-                Ok(TestSpec::usual(system_ref, self.options.nodes.or(hosts), fresh_seed(), backend))
+                Ok(TestSpec::usual(system_ref.clone(), self.options.nodes.or(hosts), fresh_seed(), backend))
             }
 
             (RequestedTest::System(system_ref), Some(another)) => Err(Failure::BadArguments(format!(
@@ -224,8 +237,17 @@ impl SpecArgs {
         }
     }
 
+    fn requested_test(&self) -> Result<&RequestedTest, Failure> {
+        if let Some(requested) = self.requested.get() {
+            return Ok(requested);
+        }
+
+        let requested = self.read_argument()?;
+        Ok(self.requested.get_or_init(|| requested))
+    }
+
     /// Reads the positional argument, which may end with a release.
-    fn requested_test(&self) -> Result<RequestedTest, Failure> {
+    fn read_argument(&self) -> Result<RequestedTest, Failure> {
         if let Some(system) = &self.described {
             return Ok(RequestedTest::System(SystemRef::Described(Box::new(system.clone()))));
         }
@@ -238,8 +260,9 @@ impl SpecArgs {
         let release = release.parse().map_err(Failure::BadArguments)?;
         Ok(match RequestedTest::named(word)? {
             RequestedTest::System(system) => RequestedTest::System(system.at_release(&release)),
-            RequestedTest::Test(spec) => {
-                RequestedTest::Test(Box::new(TestSpec { system: spec.system.at_release(&release), ..*spec }))
+            RequestedTest::Test(mut file) => {
+                file.spec.system = file.spec.system.at_release(&release);
+                RequestedTest::Test(file)
             }
         })
     }
@@ -253,7 +276,7 @@ impl RequestedTest {
         // A file of the user takes precedence over the bundled file with the same path.
         let on_disk = is_path(word) && path.exists();
         if let Some(script) = BundledFile::find_test(path).filter(|_| !on_disk) {
-            return Ok(RequestedTest::Test(Box::new(script.test()?)));
+            return Ok(RequestedTest::Test(Box::new(script.test()?.into())));
         }
 
         if !is_path(word) {
@@ -276,11 +299,11 @@ impl RequestedTest {
             return Ok(RequestedTest::System(SystemRef::Described(Box::new(system))));
         }
 
-        let spec = TestSpec::parse(path, &text)?;
-        if let SystemRef::Described(system) = &spec.system {
+        let file = TestFile::parse(path, &text)?;
+        if let SystemRef::Described(system) = &file.spec.system {
             warn_of_mistakes(system, Some(path));
         }
-        Ok(RequestedTest::Test(Box::new(spec)))
+        Ok(RequestedTest::Test(Box::new(file)))
     }
 
     /// Rejects an unknown system if its name resembles a script's. The many rows that begin with the name of a

@@ -2,9 +2,8 @@
 //! `partition:leader` for that one, `kill@zab-established` for killing a node that reaches that failpoint,
 //! `power@rename` for cutting the power of a node just before or after it renames a file.
 
-use std::path::Path;
+use std::fmt;
 use std::str::FromStr;
-use std::{fmt, fs};
 
 use clap::ValueEnum;
 use grudge_linux::disk::FileCall;
@@ -289,7 +288,7 @@ impl FaultSet {
     ///
     /// # Errors
     /// Another entry is no fault.
-    pub fn of_test_file(text: &str) -> Result<Option<FaultSet>, String> {
+    pub(crate) fn of_test_file(text: &str) -> Result<Option<FaultSet>, String> {
         #[derive(Deserialize)]
         struct Written {
             faults: Vec<String>,
@@ -298,12 +297,6 @@ impl FaultSet {
         let entries: Vec<String> = toml::from_str(text).map(|Written { faults }| faults).unwrap_or_default();
         let has_set = entries == ["none"] || entries.iter().any(|entry| SETS.contains(&entry.as_str()));
         has_set.then(|| entries.join(",").parse()).transpose()
-    }
-
-    /// Does the same for a file whose mistakes are reported elsewhere.
-    #[must_use]
-    pub fn of_test_at(file: &Path) -> Option<FaultSet> {
-        FaultSet::of_test_file(&fs::read_to_string(file).ok()?).ok()?
     }
 
     /// Returns its entries for a backend and replicas of a protocol (none: an external system).

@@ -1,7 +1,7 @@
 //! The specification of a test: what `grudge test` was asked to run, with every default filled in. `test.toml` holds
 //! it, and `grudge test FILE.toml` runs it again.
 //!
-//! [`options`] declares the options of a test. This file reads and writes tests. A [`ResolvedTest`] is a test with
+//! [`options`] declares the options of a test. A [`TestFile`] is a test as it was read. A [`ResolvedTest`] is a test with
 //! its system, and checks it against a backend.
 
 mod assignments;
@@ -10,10 +10,10 @@ mod options;
 pub mod require;
 mod resolved;
 mod system_file;
+mod test_file;
 
 use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
-use std::fmt::Display;
 use std::hash::{BuildHasher, Hasher};
 use std::ops::Range;
 use std::path::Path;
@@ -28,25 +28,22 @@ use grudge_workloads::generator::{Overtime, Rhythm};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload, WorkloadInfo};
 use jiff::SignedDuration;
-use serde::Deserialize;
-use toml::Spanned;
-use toml::de::DeValue;
 
 use crate::console::exit::Failure;
 use crate::console::names::counted;
 use crate::fault::{self, BackendKind, FaultKind, Preparation};
 use crate::finding::Finding;
-use crate::nemesis::{FaultScheduler, FaultSelector, FaultSet, LeaderDiscovery, Step, Trigger};
+use crate::nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
 use crate::store;
 use crate::store::bundled::{self, BundledFile};
-use crate::system::{self, Origin, System, SystemError, SystemRef};
+use crate::system::{System, SystemError, SystemRef};
 
 pub use assignments::Assignments;
 pub use options::TestSpec;
-use options::default_concurrency;
 pub use options::{Overrides, Rate};
 pub use resolved::ResolvedTest;
 pub use system_file::{open_system, warn_of_mistakes};
+pub use test_file::TestFile;
 
 #[doc(hidden)]
 pub use crate::finding::Finding as FindingName;
@@ -126,9 +123,7 @@ impl TestSpec {
     /// # Errors
     /// It cannot be read or is invalid; the message names the line.
     pub fn read(path: &Path) -> Result<TestSpec, Failure> {
-        let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let text = std::fs::read_to_string(path).map_err(|error| invalid(&error))?;
-        TestSpec::parse(path, &text)
+        Ok(TestFile::read(path)?.spec)
     }
 
     /// Parses the text of a test file. If the file omits them, the number of nodes is the system's default and the
@@ -137,74 +132,7 @@ impl TestSpec {
     /// # Errors
     /// It is invalid; the message names the line.
     pub fn parse(path: &Path, text: &str) -> Result<TestSpec, Failure> {
-        TestSpec::from_text(path, text, Some(path.parent().unwrap_or(Path::new("."))))
-    }
-
-    /// Parses a test file in which relative paths begin at `folder`; without a folder, `{here}` stays unreplaced.
-    fn from_text(path: &Path, text: &str, folder: Option<&Path>) -> Result<TestSpec, Failure> {
-        let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let fault_set = FaultSet::of_test_file(text).map_err(|error| invalid(&error))?;
-
-        let read = system::read(text, &Origin::inline(folder), |test| {
-            // The client becomes a part of the system below.
-            test.remove("client");
-            if fault_set.is_some() {
-                test.remove("faults");
-            }
-
-            match test.get_mut("system").map(Spanned::get_mut) {
-                Some(DeValue::Table(system)) => Some(system),
-                _ => None,
-            }
-        });
-        let mut spec: TestSpec = read.map_err(|error| invalid(&error))?;
-
-        if let SystemRef::Described(system) = &mut spec.system {
-            let checked = system.expand_short_forms().and_then(|()| system.check_keys());
-            checked.map_err(|mistake| invalid(&mistake.with_line_in(text)))?;
-        }
-        if let Some(folder) = folder {
-            spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;
-        }
-
-        // These defaults depend on the system, so they can only be filled in after it has been read.
-        let written: SystemDefaults = toml::from_str(text).map_err(|error| invalid(&error))?;
-        if let Some(client) = written.client {
-            if client.is_empty() {
-                return Err(invalid(&"`client` must not be empty"));
-            }
-            spec.system = spec.system.with_client(client)?;
-            if let Some(folder) = folder {
-                spec.system = spec.system.described(folder).map_err(|error| invalid(&error))?;
-            }
-        }
-
-        if let SystemRef::Described(system) = &mut spec.system
-            && folder.is_some()
-            && text.contains("{here}")
-        {
-            system.note_source(path);
-        }
-
-        if written.nodes.is_none() {
-            spec.nodes = spec.system.description().map_err(|error| invalid(&error))?.nodes.usual;
-        }
-
-        if written.workload.is_none() {
-            spec.workload = spec.system.usual_workload();
-        }
-
-        if written.concurrency.is_none() {
-            spec.concurrency = default_concurrency(spec.nodes);
-        }
-
-        // A command that runs it in another world chooses again.
-        if let Some(set) = fault_set {
-            spec.faults = set.choices_of(BackendKind::Processes, &spec.system);
-        }
-
-        spec.check().map_err(|error| invalid(&error))?;
-        Ok(spec)
+        Ok(TestFile::parse(path, text)?.spec)
     }
 
     /// Writes the test file, and the bundled programs of its clients beside it.
@@ -329,17 +257,8 @@ impl BundledFile {
     /// # Errors
     /// The script is invalid; a test checks that no bundled one is.
     pub fn test(&self) -> Result<TestSpec, Failure> {
-        TestSpec::from_text(Path::new(self.name), self.text, None)
+        Ok(TestFile::from_text(Path::new(self.name), self.text, None)?.spec)
     }
-}
-
-/// The keys that a test file may leave to its system.
-#[derive(Deserialize)]
-struct SystemDefaults {
-    client: Option<Vec<String>>,
-    workload: Option<String>,
-    nodes: Option<usize>,
-    concurrency: Option<usize>,
 }
 
 /// Returns a random seed, short enough to be typed.

@@ -67,11 +67,13 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         survey.columns.get_index_of("name").filter(|_| !columns.contains_key(&Field::F)).map(|at| (Field::F, at)),
     );
 
-    let arguments = arguments_by_cells(survey, &columns);
-    columns.extend(arguments.map(|at| (Field::Argument, at)));
+    if let [Some(writes), Some(reads)] = [WRITES, READS].map(|names| Rows::of(survey, &columns, names)) {
+        let arguments = arguments_by_cells(&writes, &reads, &columns);
+        columns.extend(arguments.map(|at| (Field::Argument, at)));
 
-    let results = results_by_cells(survey, &columns);
-    columns.extend(results.map(|at| (Field::Result, at)));
+        let results = results_by_cells(&writes, &reads, &columns);
+        columns.extend(results.map(|at| (Field::Result, at)));
+    }
     columns
 }
 
@@ -121,19 +123,13 @@ impl<'s> Rows<'s> {
 }
 
 /// Finds the values of writes in a column of any name.
-fn arguments_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
-    let writes = Rows::of(survey, columns, WRITES)?;
-    let reads = Rows::of(survey, columns, READS)?;
-
-    let read = BTreeSet::from_iter((0..survey.columns.len()).flat_map(|at| reads.texts(at)));
+fn arguments_by_cells(writes: &Rows<'_>, reads: &Rows<'_>, columns: &BTreeMap<Field, usize>) -> Option<usize> {
+    let read = BTreeSet::from_iter((0..reads.survey.columns.len()).flat_map(|at| reads.texts(at)));
     only(&writes.candidates(columns, Field::Argument), |at| !writes.texts(at).is_disjoint(&read))
 }
 
 /// Finds the results of reads in a column of any name.
-fn results_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
-    let writes = Rows::of(survey, columns, WRITES)?;
-    let reads = Rows::of(survey, columns, READS)?;
-
+fn results_by_cells(writes: &Rows<'_>, reads: &Rows<'_>, columns: &BTreeMap<Field, usize>) -> Option<usize> {
     let sent = columns.get(&Field::Argument).or(columns.get(&Field::Value));
     let written = sent.map(|at| writes.texts(*at)).unwrap_or_default();
     only(&reads.candidates(columns, Field::Result), |at| !reads.texts(at).is_disjoint(&written))

@@ -32,7 +32,7 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::FaultSet;
-use grudge_testbed::spec::{self, Overrides, TestSpec};
+use grudge_testbed::spec::{self, Overrides, TestFile, TestSpec};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
 use grudge_testbed::system::{SystemRef, is_path};
 use jiff::SignedDuration;
@@ -503,28 +503,27 @@ impl Reader<'_> {
         set: &Overrides,
     ) -> Result<(TestSource, TestSpec), String> {
         let path = self.folder.join(file);
-        let (file, spec) = match BundledFile::find_test(file).filter(|_| !path.exists()) {
-            Some(script) => (script.name.into(), script.test()),
-            None => (path.clone(), TestSpec::read(&path)),
+        let (file, test) = match BundledFile::find_test(file).filter(|_| !path.exists()) {
+            Some(script) => (script.name.into(), script.test().map(TestFile::from)),
+            None => (path.clone(), TestFile::read(&path)),
         };
 
-        let mut spec = spec.map_err(|error| error.to_string())?;
-        if let SystemRef::Described(system) = &spec.system {
+        let mut test = test.map_err(|error| error.to_string())?;
+        if let SystemRef::Described(system) = &test.spec.system {
             spec::warn_of_mistakes(system, Some(&path));
         }
 
         let mut another = None;
         if let Some(word) = system {
             let (path, system_ref) = self.system_ref(word)?;
-            spec = spec.with_system(system_ref);
+            test.spec = test.spec.with_system(system_ref);
             another = Some(path);
         }
+        test.choose_faults(self.backend);
 
+        let mut spec = test.spec;
         if let Some(workload) = workload {
             workload.clone_into(&mut spec.workload);
-        }
-        if let Some(faults) = FaultSet::of_test_at(&path) {
-            spec.faults = faults.choices_of(self.backend, &spec.system);
         }
 
         set.apply_to(&mut spec);

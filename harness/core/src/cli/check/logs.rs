@@ -39,15 +39,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
         status.set_step(format!("{count} operations read; checking, with a search of at most {:#}", args.limit));
     }
 
-    let mut request = LogRequest::default();
-    request.request = args.request(false)?;
-    if let (Some(initial @ (Value::Number(_) | Value::Bool(_))), ValueForm::Text) =
-        (&mut request.request.assumptions.initial, task.readings.of_log.mapping.values)
-    {
-        *initial = initial.to_string().into();
-    }
-    request.clock_skew = args.clock_skew.map(spec::to_std).unwrap_or_default();
-    request.clock_drift = args.clock_drift;
+    let mut request = request(task, &task.readings.of_log.mapping)?;
     request.finds_skew = args.find_skew;
     request.verifies = args.verify;
 
@@ -72,6 +64,21 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
         .keyed(is_keyed))
 }
 
+/// Returns what the options ask of the logs, if they are read by this mapping.
+pub(super) fn request(task: &Task<'_>, mapping: &Mapping) -> Result<LogRequest, Failure> {
+    let mut request = LogRequest::default();
+    request.request = task.args.request(false)?;
+    request.clock_skew = task.args.clock_skew.map(spec::to_std).unwrap_or_default();
+    request.clock_drift = task.args.clock_drift;
+
+    if let (Some(initial @ (Value::Number(_) | Value::Bool(_))), ValueForm::Text) =
+        (&mut request.request.assumptions.initial, mapping.values)
+    {
+        *initial = initial.to_string().into();
+    }
+    Ok(request)
+}
+
 /// Most services write a line when its request ends. Taking that time for the start makes correct ones look wrong.
 fn doubt_of_start(Mapping { columns, .. }: &Mapping) -> Option<String> {
     let column = columns.get(&Field::Start).filter(|_| !columns.contains_key(&Field::End))?;
@@ -80,11 +87,15 @@ fn doubt_of_start(Mapping { columns, .. }: &Mapping) -> Option<String> {
 }
 
 pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {
-    let files: Vec<&dyn LogFile> = task.inputs.iter().map(|input| input as &dyn LogFile).collect();
-    OperationLog::read(&files, reading).map_err(|error| match &error {
+    read_without_advice(task, reading).map_err(|error| match &error {
         LogError::Row { file, .. } => task.misfit(*file, &error.to_string()),
         _ => Failure::BadArguments(format!("{}: {error}", task.name())),
     })
+}
+
+pub(super) fn read_without_advice(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, LogError> {
+    let files: Vec<&dyn LogFile> = task.inputs.iter().map(|input| input as &dyn LogFile).collect();
+    OperationLog::read(&files, reading)
 }
 
 fn draw(folder: &Path, task: &Task<'_>, judged: &JudgedLog) -> Result<(), Failure> {

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_checkers::history::log::{Field, LogFile, Mapping, OperationLog, Survey};
-use grudge_checkers::log_check::{self, LogRequest};
+use grudge_checkers::history::log::{Field, Mapping, Survey};
+use grudge_checkers::log_check;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::names::{shortened, value_name};
 use grudge_testbed::console::text::escaped;
-use grudge_testbed::spec;
 
 use super::presets::Preset;
-use super::{Task, mapping};
+use super::{Task, logs, mapping};
 
 /// The longest search of such a try.
 const TRY_TIME: Duration = Duration::from_secs(2);
@@ -84,15 +83,12 @@ fn best_of(task: &Task<'_>, toml: String) -> (String, Result<Try, String>) {
 /// The reason why it gives no verdict.
 fn tried(task: &Task<'_>, toml: &str) -> Result<Try, String> {
     let reading = mapping::with_options(toml::from_str(toml).map_err(|error| error.to_string())?, task.args);
-    let files = Vec::from_iter(task.inputs.iter().map(|input| input as &dyn LogFile));
-    let log = OperationLog::read(&files, &reading).map_err(|error| error.to_string())?;
+    let log = logs::read_without_advice(task, &reading).map_err(|error| error.to_string())?;
     let operations = log.operation_count();
     let extent = log.extent();
 
-    let mut request = LogRequest::default();
-    request.request = task.args.request(false).map_err(|failure| failure.to_string())?;
+    let mut request = logs::request(task, &reading.mapping).map_err(|failure| failure.to_string())?;
     request.request.limits.time = TRY_TIME;
-    request.clock_skew = task.args.clock_skew.map(spec::to_std).unwrap_or_default();
 
     match log_check::judge(log, &request).map_err(|refusal| refusal.to_string())?.judged.judgement.verdict {
         Verdict::Unknown { reason } => Err(reason),

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::Results;
 use grudge_testbed::finding::{CheckId, Findings};
 use grudge_testbed::spec::{TestSpec, to_std};
+use grudge_testbed::store::RunFolder;
 use grudge_workloads::operation::is_timeout;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
+
+use crate::run::runner::history_file;
 
 const LONG_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 /// Operations a second.
@@ -25,14 +28,18 @@ pub(super) enum Slowness {
 
 impl Slowness {
     /// Returns what may explain the trouble of a trial. Slowness does not explain a wrong answer.
-    pub(super) fn of(results: &Results, history: &History) -> Option<Slowness> {
+    pub(super) fn of(results: &Results, folder: &RunFolder) -> anyhow::Result<Option<Slowness>> {
         if Findings::of(&results.judgements).iter().any(|found| *found.check() != CheckId::Liveness) {
-            return None;
+            return Ok(None);
         }
 
         let mut errors = results.operations.values().flat_map(|calls| calls.errors.keys());
         if errors.any(|error| is_timeout(error)) {
-            return Some(Slowness::Calls);
+            return Ok(Some(Slowness::Calls));
+        }
+
+        if results.spec.workload != planned::NAME || results.total().ok == 0 {
+            return Ok(None);
         }
 
         // A backlog that is worked off in the end would be too long after a whole test.
@@ -40,8 +47,9 @@ impl Slowness {
         let is_late = |event: &Event| event.kind == Kind::Fail && Duration::from_nanos(event.time) > expected_end;
         let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
 
+        let history = history_file::read(&folder.history())?;
         let has_waited = history.events.iter().any(is_late) || liveness.any(|record| record.verdict != Verdict::Valid);
-        (has_waited && results.spec.workload == planned::NAME && results.total().ok > 0).then_some(Slowness::Backlog)
+        Ok(has_waited.then_some(Slowness::Backlog))
     }
 
     /// Changes a trial so that it allows for this. `usual` is the test that `grudge test` would run.
