@@ -73,6 +73,14 @@ pub(crate) trait HistoryWriter {
     /// # Errors
     /// The history cannot be written, which is a failure of the harness.
     fn append(&mut self, entry: NewEvent) -> Result<&Event>;
+
+    /// Keeps the requests and answers of the operation that the last event has completed, if it has a place for them.
+    ///
+    /// # Errors
+    /// They cannot be written, which is a failure of the harness.
+    fn keep_exchanges(&mut self, _: Vec<Exchange>) -> Result<()> {
+        Ok(())
+    }
 }
 
 /// The end of a worker's operation.
@@ -341,22 +349,13 @@ impl<H: HistoryWriter> RunnerCore<H> {
         }
     }
 
-    /// Looks for progress in the answer to an operation of the recovery phase that has not succeeded.
-    pub(crate) fn watch_answer(&mut self, completion: &Completion) {
-        let Some(clock) = &mut self.recovery else { return };
-        let (Outcome::Fail { error } | Outcome::Info { error }) = &completion.outcome else { return };
-
-        let answer = completion.exchanges.last().and_then(|exchange| exchange.answer.as_deref());
-        clock.record_refusal(completion.worker, error, answer.unwrap_or_default(), || self.history.now());
-    }
-
     /// Records the end of an operation, and returns its kind.
     pub(crate) fn complete(
         &mut self,
         completion: Completion,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Kind> {
-        let Completion { worker, outcome, reached, node, said, .. } = completion;
+        let Completion { worker, outcome, reached, node, said, exchanges } = completion;
         let concurrency = self.slots.len() as u64;
         self.idle_until = None;
 
@@ -382,6 +381,11 @@ impl<H: HistoryWriter> RunnerCore<H> {
             }
             slot.errors.push_back(format!("{} {error}", invocation.f));
             slot.said = said;
+
+            if let Some(clock) = &mut self.recovery {
+                let answer = exchanges.last().and_then(|exchange| exchange.answer.as_deref());
+                clock.record_refusal(worker, error, answer.unwrap_or_default(), || self.history.now());
+            }
         }
 
         // An unreachable node fails operations at once. Without a pause, those failures would flood the history.
@@ -413,6 +417,8 @@ impl<H: HistoryWriter> RunnerCore<H> {
         }
 
         generator.update(Duration::from_nanos(event.time), Some(worker), event);
+        self.history.keep_exchanges(exchanges)?;
+
         self.enter(worker.0, WorkerState::Free(free_from));
         Ok(kind)
     }

@@ -86,14 +86,6 @@ impl HistoryFile {
         }
     }
 
-    /// Keeps the requests and answers of the operation that the last event has completed.
-    ///
-    /// # Errors
-    /// They cannot be written, which is a failure of the harness.
-    pub(crate) fn keep_exchanges(&mut self, exchanges: Vec<Exchange>) -> Result<()> {
-        self.exchanges.append(&self.last, exchanges)
-    }
-
     /// Completes the files of the exchanges.
     ///
     /// # Errors
@@ -126,6 +118,10 @@ impl HistoryWriter for HistoryFile {
         }
         self.triggers.show(&self.last);
         Ok(&self.last)
+    }
+
+    fn keep_exchanges(&mut self, exchanges: Vec<Exchange>) -> Result<()> {
+        self.exchanges.append(&self.last, exchanges)
     }
 }
 

@@ -275,11 +275,8 @@ impl Interpreter {
 
         for mut completion in ended.drain(..) {
             self.core.history().hide_secrets(&mut completion);
-            self.core.watch_answer(&completion);
 
-            let exchanges = std::mem::take(&mut completion.exchanges);
             let kind = self.core.complete(completion, generator)?;
-            self.core.history_mut().keep_exchanges(exchanges)?;
             self.progress.count(kind);
         }
         self.core.history_mut().flush()
