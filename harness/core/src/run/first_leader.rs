@@ -37,17 +37,32 @@ pub(super) async fn elect(wanted: &str, system: &System, observer: &NodeObserver
     let only = |node: usize| Targets::Nodes(vec![names[node].clone()]);
 
     let elections = ELECTIONS_PER_NODE * rivals.len();
+    let mut rng = ChaCha8Rng::seed_from_u64(0);
+    let mut deposed = Vec::new();
+
     for _ in 0..elections {
-        let leader = next_leader(observer, &rivals, system.patience).await?;
+        let mut leader = next_leader(observer, &rivals, system.patience).await?;
+
+        // Some systems prefer the nodes that have come back last, so that deposed leaders would take turns for ever. In
+        // ZooKeeper only those have the zxid of the new epoch, as long as nobody writes.
+        if deposed.contains(&leader) && !system.actions.contains_key(LEAD_ACTION) {
+            let killed = cluster.start(&Fault::Kill(KillFault(only(node))), &mut rng).await?;
+            cluster.stop(killed).await?;
+
+            ready::serving(observer, system.patience).await?;
+            leader = next_leader(observer, &rivals, system.patience).await?;
+        }
+
         if leader == node {
             return Ok(());
         }
+        deposed.push(leader);
 
         let fault = match system.actions.contains_key(LEAD_ACTION) {
             true => Fault::Action(ActionFault { name: LEAD_ACTION.to_owned(), targets: only(node) }),
             false => Fault::Kill(KillFault(only(leader))),
         };
-        let injected = cluster.start(&fault, &mut ChaCha8Rng::seed_from_u64(0)).await?;
+        let injected = cluster.start(&fault, &mut rng).await?;
 
         // The old leader comes back only when another has taken over, or it would lead again.
         let others: Vec<usize> = rivals.iter().copied().filter(|other| *other != leader).collect();
