@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use super::active::ActiveEntry;
 use super::definition::{Injection, Site};
 use super::recovery::Recovery;
-use super::targets::{ClientCandidates, ClientTargets, ClusterView, one_of, without_other_leaders};
+use super::targets::{ClientCandidates, ClientTargets, ClusterView, choose_leader, without_other_leaders};
 use super::{BackendKind, Fault, FaultError, Proof, Receipt, in_world};
 use crate::cluster::{Cluster, ClusterState};
 use crate::fault::kinds::client::until_held;
@@ -88,7 +88,7 @@ impl Cluster {
         fault.check_backend(backend).map_err(FaultError::Inapplicable)?;
 
         let leaders = self.look_for_targets(fault).await;
-        let leader = one_of(&leaders, rng);
+        let leader = choose_leader(&leaders, self.state.lock().await.faults().iter().map(|entry| &entry.hit), rng);
         let decided = Instant::now();
 
         let mut fault = fault.clone();

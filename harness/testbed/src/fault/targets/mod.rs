@@ -212,9 +212,19 @@ impl KnownRoles {
     }
 }
 
-/// Picks one of several nodes that report to be the leader.
-pub(crate) fn one_of(leaders: &[usize], rng: &mut impl Rng) -> Option<usize> {
-    if leaders.is_empty() { None } else { Some(leaders[rng.random_range(0..leaders.len())]) }
+/// Picks one of the nodes that report to be the leader, given what the active faults have hit. One that is cut off may
+/// not know yet that it was replaced, so it is one of those with the fewest cut links.
+pub(crate) fn choose_leader<'a>(
+    leaders: &[usize],
+    active: impl Iterator<Item = &'a Resolved>,
+    rng: &mut impl Rng,
+) -> Option<usize> {
+    let cut: Links = active.filter_map(Resolved::links).flatten().copied().collect();
+    let cuts_at = |node: &usize| cut.iter().filter(|(from, to)| from == node || to == node).count();
+
+    let fewest = leaders.iter().map(cuts_at).min()?;
+    let best_connected = Vec::from_iter(leaders.iter().filter(|node| cuts_at(node) == fewest));
+    Some(*best_connected[rng.random_range(0..best_connected.len())])
 }
 
 /// Parses a list of nodes like `n1` or `n1+n3`.

@@ -171,3 +171,13 @@ fn the_leader_cannot_be_a_target_while_there_is_none() {
     assert!(PartitionShape::Leader.resolve(&view, &mut rng()).is_err());
     assert!(Targets::Leader.resolve(&view, &mut rng()).is_err());
 }
+
+#[test]
+fn a_leader_that_is_cut_off_is_no_target_once_it_has_a_successor() {
+    let isolation = Resolved::Links(Links::from([(0, 1), (1, 0), (0, 2), (2, 0)]));
+    for seed in 0..20 {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        assert_eq!(choose_leader(&[0, 2], [&isolation].into_iter(), rng), Some(2), "seed {seed}");
+        assert_eq!(choose_leader(&[0], [&isolation].into_iter(), rng), Some(0), "seed {seed}");
+    }
+}

@@ -18,7 +18,7 @@ use super::super::agent_client::Agent;
 use super::super::messages::{AgentCommand, AgentResponse};
 use super::{ActiveRemoteFault, RemoteCluster, RemoteFaultState, first_lost};
 use crate::cluster::{Crash, NodeObserver};
-use crate::fault::targets::{ClientCandidates, ClusterView, Resolved, one_of, without_other_leaders};
+use crate::fault::targets::{ClientCandidates, ClusterView, Resolved, choose_leader, without_other_leaders};
 use crate::fault::{BackendKind, BegunFault, Evidence, Fault, FaultError, InjectedFault, Partitions, Proof, Receipt};
 use crate::nemesis::{Backend, NodeCondition};
 
@@ -52,7 +52,7 @@ impl Backend for RemoteCluster {
             true => self.observer.leaders_of(fault.role(), &running).await,
             false => Vec::new(),
         };
-        let leader = one_of(&leaders, rng);
+        let leader = choose_leader(&leaders, self.state().active.values().map(|other| &other.hit), rng);
         let running = if fault.kind().about().hits_dead_nodes { (0..self.agents.len()).collect() } else { running };
         let running = without_other_leaders(running, &leaders, leader);
 
