@@ -320,3 +320,10 @@ fn all_rows_decide_whether_a_column_expected_counts() {
     let of_numbers = with("0,write,,1,1,2,ok\n0,cas,yes,\"[1,2]\",3,4,ok\n1,read,,2,5,6,ok\n");
     assert_says(&of_numbers, "valid", "not used: expected");
 }
+
+#[test]
+fn a_log_without_outcomes_is_refused_with_the_mapping_that_reads_it() {
+    let file = "start,end,f,key,value\n1,2,write,x,5\n3,4,read,x,5\n";
+    assert_says(&mapped(&[file], json!({}), 0), "refused", r#"`"*" = "ok"` under [outcomes]"#);
+    assert_says(&mapped(&[file], json!({ "outcomes": { "*": "ok" } }), 0), "valid", "");
+}

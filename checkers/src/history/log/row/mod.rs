@@ -12,6 +12,9 @@ use super::mapping::{Field, Rule, Status};
 use super::pattern::Pattern;
 use super::table::{TableKind, TableRow};
 use crate::history::{Kind, ReadError, clients, text};
+
+/// The advice for a log that has no outcomes. They are not guessed, since a failed write would then count as done.
+const WITHOUT_OUTCOMES: &str = " (if every row has succeeded, a mapping can say `\"*\" = \"ok\"` under [outcomes])";
 pub(super) use interval::RowInterval;
 
 /// A row with the meaning of its columns.
@@ -95,7 +98,10 @@ impl<'r> MappedRow<'r> {
             (Ok(Kind::Info), ..) => Ok(Status::Info),
             (_, _, "unset") if self.row.kind == TableKind::Spans => Ok(Status::Ok),
             (_, _, "error") if self.row.kind == TableKind::Spans => Ok(Status::Info),
-            (Err(_), None, _) => Err(self.no_column(mapping.columns.get(&Field::Type).map_or("type", String::as_str))),
+            (Err(_), None, _) => Err(match mapping.columns.get(&Field::Type) {
+                Some(name) => self.no_column(name),
+                None => self.no_column_with_advice("type", WITHOUT_OUTCOMES),
+            }),
             (Err(problem), at, _) => {
                 Err(self.row.error(at, problem + "; a mapping can name its outcome under [outcomes]"))
             }
@@ -123,8 +129,12 @@ impl<'r> MappedRow<'r> {
 
     /// Returns the error for a column that the file lacks.
     pub(super) fn no_column(&self, name: &str) -> ReadError {
+        self.no_column_with_advice(name, "")
+    }
+
+    fn no_column_with_advice(&self, name: &str, advice: &str) -> ReadError {
         let found: Vec<&str> = self.row.columns.iter().map(String::as_str).collect();
         let line = if self.row.kind == TableKind::Csv { 1 } else { self.row.line };
-        ReadError::new(line, None, format!("no column `{name}`; the columns are: {}", found.join(", ")))
+        ReadError::new(line, None, format!("no column `{name}`{advice}; the columns are: {}", found.join(", ")))
     }
 }
