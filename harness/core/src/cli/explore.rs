@@ -176,8 +176,7 @@ fn search(
             let fallback = Exploration {
                 backend: BackendKind::Processes,
                 has_fallback: false,
-                // A world may take half a minute to give up on a loop, which must not cost a short search all its runs.
-                budget: exploration.budget.saturating_sub(took).max(exploration.budget / 2),
+                budget: exploration.budget_after(took),
                 ..*exploration
             };
             search(&fallback, request, Some(obstacle))

@@ -77,7 +77,7 @@ pub struct Parameter {
     /// The allowed values (default: any).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<ParameterValue>,
-    /// The values that a search tries (default: all of `values`).
+    /// The values that a search tries beside the default, unless `--set` chooses one (default: all).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explore: Option<Vec<ParameterValue>>,
     /// One line for `grudge list parameters`.

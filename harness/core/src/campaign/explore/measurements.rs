@@ -73,9 +73,10 @@ impl MeasurementLog {
     /// Returns the median of each time.
     pub(super) fn medians(&self) -> Measurements {
         Measurements {
-            start: self.start.median(),
-            catch_up: self.catch_up.median(),
-            election: self.election.median(),
+            start: self.start.lower_median(),
+            catch_up: self.catch_up.lower_median(),
+            // An election that was under way when its fault began seems short. Faults that are fitted to it depose nobody.
+            election: self.election.upper_median(),
             snapshot_every: self.snapshot_every,
         }
     }
@@ -92,11 +93,18 @@ impl Latest {
         }
     }
 
-    /// Of two values in the middle, it is the lower one.
-    fn median(&self) -> Option<f64> {
+    fn lower_median(&self) -> Option<f64> {
+        self.sorted().get(self.0.len().checked_sub(1)? / 2).copied()
+    }
+
+    fn upper_median(&self) -> Option<f64> {
+        self.sorted().get(self.0.len() / 2).copied()
+    }
+
+    fn sorted(&self) -> Vec<f64> {
         let mut values = Vec::from(self.0.clone());
         values.sort_by(f64::total_cmp);
-        values.get(values.len().checked_sub(1)? / 2).copied()
+        values
     }
 }
 
@@ -111,5 +119,14 @@ mod tests {
             log.add(Measurements { start: Some(start), ..Measurements::default() });
         }
         assert_eq!(log.medians(), Measurements { start: Some(0.2), ..Measurements::default() });
+    }
+
+    #[test]
+    fn one_short_election_does_not_replace_the_measured_one() {
+        let mut log = MeasurementLog::default();
+        for election in [0.45, 0.09] {
+            log.add(Measurements { election: Some(election), ..Measurements::default() });
+        }
+        assert_eq!(log.medians().election, Some(0.45));
     }
 }

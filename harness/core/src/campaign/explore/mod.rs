@@ -228,6 +228,12 @@ impl Exploration<'_> {
         Ok(SearchEnd::Report(Box::new(report)))
     }
 
+    /// Returns the time for drawn tests once so much has gone into preparing for them. It is at least half of the
+    /// budget: a slow system, or a world that gives up late, must not cost a short search all its runs.
+    pub(crate) fn budget_after(&self, spent: Duration) -> Duration {
+        self.budget.saturating_sub(spent).max(self.budget / 2)
+    }
+
     fn own_shard(&self) -> Shard {
         self.shard.unwrap_or(Shard::WHOLE)
     }

@@ -24,7 +24,8 @@ const LENGTH: Duration = Duration::from_secs(12);
 const ATTEMPTS_IN_RECOVERY: i32 = 3;
 
 /// The drills whose outcome is a matter of luck: what a loss of power spares, who is elected, and who is hit.
-const RECURRING_DRILLS: [Drill; 3] = [Drill::IdleCrashes, Drill::Succession, Drill::HardStart];
+const RECURRING_DRILLS: [Drill; 5] =
+    [Drill::IdleCrashes, Drill::Succession, Drill::HardStart, Drill::Depositions, Drill::BusyCrashes];
 /// The same for an application. What a service is doing when it is paused is luck, too.
 const APPLICATION_DRILLS: [Drill; 4] =
     [Drill::ServiceOutages, Drill::ServiceOutages, Drill::IdleCrashes, Drill::HardStart];
@@ -100,6 +101,9 @@ pub(super) fn of_drill(drill: Drill, space: &SearchSpace, scale: TimeScale, rng:
     if drill == Drill::ServiceOutages && !space.is_fixed() {
         test.rate = test.rate.map(|rate| rate.max(BUSY_RATE));
     }
+    if drill.aim() == DrillAim::TwoLeaders && space.can_use_spare_workers(&test) {
+        test = space.with_spare_workers(test, scale);
+    }
 
     let cues = Cues::default();
     let palette = space.palette(&test, scale, &cues);
@@ -111,12 +115,12 @@ pub(super) fn of_drill(drill: Drill, space: &SearchSpace, scale: TimeScale, rng:
     match drill.aim() {
         // In other tests clients give up sooner, and miss what a node answers when it is back. The liveness phase must
         // still have room for several attempts.
-        DrillAim::LateAnswers if !space.is_fixed() => {
+        DrillAim::LateAnswers | DrillAim::TwoLeaders if !space.is_fixed() => {
             let patience = SignedDuration::try_from(longest_outage + 2 * scale.recovery()).ok()?;
             test.timeout = test.timeout.max(patience.min(test.recovery / ATTEMPTS_IN_RECOVERY));
         }
         DrillAim::Losses => test = space.showing_each_loss(test),
-        DrillAim::LateAnswers | DrillAim::RareWork => {}
+        DrillAim::LateAnswers | DrillAim::TwoLeaders | DrillAim::RareWork => {}
     }
     Some(space.fitted_to_script(test, estimate))
 }
@@ -136,4 +140,46 @@ fn is_application(space: &SearchSpace) -> bool {
 
 fn plain_test(space: &SearchSpace, nodes: usize) -> TestSpec {
     TestSpec { nodes, record_files: true, ..space.plain_test() }
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_testbed::fault::BackendKind;
+    use grudge_testbed::spec::Overrides;
+    use rand::SeedableRng;
+
+    use super::super::measurements::Measurements;
+    use super::super::space::SearchRequest;
+    use super::*;
+
+    fn depositions(election: f64, overrides: Overrides) -> TestSpec {
+        let request = SearchRequest {
+            base: TestSpec::usual("etcd".into(), None, 1, BackendKind::Processes),
+            is_fixed: false,
+            is_of_front_ends: false,
+            file: None,
+            workload: None,
+            faults: None,
+            overrides,
+        };
+        let space = SearchSpace::new(request, BackendKind::Processes).expect("etcd can be searched");
+
+        let scale = Measurements { election: Some(election), ..Measurements::default() }.scale(space.base());
+        of_drill(Drill::Depositions, &space, scale, &mut ChaCha8Rng::seed_from_u64(1)).expect("etcd has a leader")
+    }
+
+    #[test]
+    fn some_workers_stay_free_while_a_leader_is_replaced() {
+        for election in [0.2, 1.5, 10.0] {
+            let test = depositions(election, Overrides::default());
+            let waiting = test.rate.expect("it has a rate") * election;
+            assert!(waiting < test.concurrency as f64, "{waiting} of {} workers wait", test.concurrency);
+        }
+    }
+
+    #[test]
+    fn a_drill_keeps_the_number_of_workers_that_the_user_has_given() {
+        let overrides = Overrides { concurrency: Some(4), ..Overrides::default() };
+        assert_eq!(depositions(0.5, overrides).concurrency, 4);
+    }
 }

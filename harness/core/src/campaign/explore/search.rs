@@ -93,7 +93,7 @@ impl<'a> Search<'a> {
             patience: began.elapsed().max(MIN_PATIENCE),
             began,
             with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
-            budget: Budget::of(settings.budget.saturating_sub(began.elapsed())),
+            budget: Budget::of(settings.budget_after(began.elapsed())),
             failed_starts: BTreeMap::new(),
             queue: Queue::default(),
             knowledge: None,

@@ -28,6 +28,8 @@ use crate::lab::Abilities;
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
+/// The workload whose reads have to be linearizable.
+const REGISTER_WORKLOAD: &str = "register";
 /// The workload that only adds data.
 const GROWING_WORKLOAD: &str = "set";
 /// Workloads that each test another part of a server. The rest mostly use those parts in other ways.
@@ -56,6 +58,15 @@ const MAX_SLOWDOWN: f64 = 2.0;
 const WORKERS_PER_NODE: RangeInclusive<u64> = 2..=7;
 /// The fewest workers of a test, so that operations overlap on a single node, too.
 const MIN_WORKERS: usize = 4;
+
+/// Tests that have [spare workers](SearchSpace::with_spare_workers), among those that can use them.
+const SPARE_WORKERS: Chance = Chance::new(1, 4);
+/// The workers of such a test. ZooKeeper, for one, admits no more connections from one address.
+const WORKERS_WITH_SPARE_ONES: usize = 60;
+/// Its rate is so low that some workers stay free for so many elections, even if no request is answered.
+const ELECTIONS_WITH_SPARE_WORKERS: u32 = 2;
+/// Its highest rate. More operations would cost more than they show.
+const MAX_RATE_WITH_SPARE_WORKERS: f64 = 40.0;
 
 /// The numbers of keys that are equally likely. At a low rate, operations meet only if there are very few keys.
 const KEYS: [Keys; 6] = [Keys::One, Keys::One, Keys::Few, Keys::Usual, Keys::Usual, Keys::Usual];
@@ -520,6 +531,10 @@ impl SearchSpace {
             Keys::Usual => None,
         };
 
+        if self.can_use_spare_workers(&spec) && SPARE_WORKERS.draw(rng) {
+            spec = self.with_spare_workers(spec, scale);
+        }
+
         // Half of the tests have a short timeout.
         let election = u64::try_from(scale.election.as_millis()).unwrap_or(u64::MAX);
         if rng.random() {
@@ -549,6 +564,26 @@ impl SearchSpace {
             spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
         }
         self.with_overrides(spec)
+    }
+
+    /// Returns true if spare workers may show more. Cheap runs are so many that they meet any moment by chance.
+    pub(super) fn can_use_spare_workers(&self, spec: &TestSpec) -> bool {
+        !self.is_fixed() && !self.abilities().is_cheap && spec.workload == REGISTER_WORKLOAD && spec.nodes > 1
+    }
+
+    /// Gives a test so many workers that some stay free while the others wait for a leader that is cut off. Only those
+    /// see what it answers between the election of its successor and its own resignation. That time is short, so they
+    /// share a single key.
+    pub(super) fn with_spare_workers(&self, spec: TestSpec, scale: TimeScale) -> TestSpec {
+        // A client program needs a process for each worker.
+        let concurrency = match self.system.has_client_program() {
+            true => spec.nodes * *WORKERS_PER_NODE.end() as usize,
+            false => WORKERS_WITH_SPARE_ONES,
+        };
+
+        let lasting_rate = concurrency as f64 / (ELECTIONS_WITH_SPARE_WORKERS * scale.election).as_secs_f64();
+        let rate = lasting_rate.ceil().min(MAX_RATE_WITH_SPARE_WORKERS);
+        TestSpec { concurrency, rate: Some(rate), keys: Some(1), ..spec }
     }
 
     fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {

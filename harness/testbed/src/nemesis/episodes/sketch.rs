@@ -241,6 +241,11 @@ impl<'a> Sketch<'a> {
         self.palette.faults.contains(&FaultSelector::Any(kind))
     }
 
+    /// Returns the kind of crash that loses the most, if the palette has any.
+    pub(super) fn hardest_crash(&self) -> Option<FaultKind> {
+        [FaultKind::Power, FaultKind::Kill].into_iter().find(|kind| self.has(*kind))
+    }
+
     /// Draws a kind of fault that can take these nodes out of the cluster, if the palette has one.
     pub(super) fn outage_kind(&mut self, targets: &Targets) -> Option<FaultKind> {
         let can_cut = self.palette.nodes > 1 && isolation(targets).is_some();

@@ -201,6 +201,19 @@ fn an_idle_cluster_gets_the_hardest_crash_of_the_palette() {
 }
 
 #[test]
+fn a_busy_cluster_gets_the_hardest_crash_of_the_palette() {
+    assert_eq!(kinds_in(Drill::BusyCrashes, &FaultKind::CRASHES, 1), [FaultKind::Power; 5]);
+    assert_eq!(kinds_in(Drill::BusyCrashes, &[FaultKind::Pause], 1), []);
+}
+
+#[test]
+fn a_deposition_needs_partitions_and_a_majority_without_the_leader() {
+    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Partition], 3), [FaultKind::Partition; 6]);
+    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Partition], 2), []);
+    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Kill], 3), []);
+}
+
+#[test]
 fn a_succession_needs_a_majority_without_two_nodes() {
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 5), [FaultKind::Kill; 3]);
     assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 4), []);

@@ -5,15 +5,14 @@
 
 use std::time::Duration;
 
-use crate::fault::{Fault, FaultKind, Targets};
+use crate::fault::{Fault, Targets};
 use crate::nemesis::Trigger;
 use crate::nemesis::episodes::sketch::{SHORT_DOWNTIME, Sketch, Wait};
 use crate::nemesis::episodes::{IDLE_AFTER, forms};
 
 /// Each action of an operator is performed once just before a lull, and once at the end of another.
 pub(super) fn draw(sketch: &mut Sketch<'_>) {
-    let kind = [FaultKind::Power, FaultKind::Kill].into_iter().find(|kind| sketch.has(*kind));
-    let Some(kind) = kind.filter(|_| sketch.palette.may_cut_clients) else { return };
+    let Some(kind) = sketch.hardest_crash().filter(|_| sketch.palette.may_cut_clients) else { return };
 
     let crash = sketch.fault_on(kind, &Targets::All);
     let calm = Trigger::Calm(sketch.recovery().max(IDLE_AFTER));
