@@ -235,7 +235,9 @@ impl Census {
             notes.push("at first each register held 0; `--initial` names another value, such as null".to_owned());
         }
         if has_default_initial && !assumptions.has_unknown_initial && witness.is_some_and(reads_unwritten_value) {
-            notes.push("if the keys had values before the history began, `--unknown-initial` says so".to_owned());
+            let advice = "if a file with writes is missing, add it; if the keys had values before the history began, \
+                          `--unknown-initial` says so";
+            notes.push(advice.to_owned());
         }
 
         let mut unused = self.unused_fields();

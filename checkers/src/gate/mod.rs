@@ -296,7 +296,7 @@ impl Pass {
         if versions::is_in_doubt(&judgement.verdict, &profile, assumptions) {
             let mut by_values = Pass::whole(criterion, &versions::Unversioned(tape), assumptions, limits);
             if !matches!(by_values.judgement.verdict, Verdict::Invalid { .. }) {
-                let reason = versions::doubt("`--one-version-counter`");
+                let reason = versions::doubt("`--one-version-counter`") + versions::WITHOUT_VERSIONS;
                 by_values.judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
             }
             return Some(by_values);

@@ -4,6 +4,10 @@ use super::{Assumption, Assumptions, Profile};
 use crate::history::{Event, ReadError, Tape};
 use crate::verdict::Verdict;
 
+/// The advice that follows a [`doubt`] about a file.
+pub(super) const WITHOUT_VERSIONS: &str =
+    ". If each key has its own counter, go by the values alone: put `version = \"\"` under [columns] of a mapping";
+
 /// Returns the reason of a verdict that depends on where the versions come from. `setting` is the way to say that.
 pub(super) fn doubt(setting: &str) -> String {
     format!(

@@ -307,7 +307,8 @@ pub(crate) fn diagnose_level(
         Verdict::Valid => record.unwritten_read().map_or_else(Diagnosis::valid, |read| {
             let read = record.describe(read);
             Diagnosis::unknown(format!(
-                "{read}, which nobody wrote; if it was there before, `--unknown-initial` says so"
+                "{read}, which nobody wrote; its write is missing, or came before the history, which `--unknown-initial` \
+                 allows for one value of each key"
             ))
         }),
         verdict => Diagnosis::unnamed(verdict),

@@ -95,9 +95,19 @@ pub(super) fn doubt(
     }
 }
 
-/// Warns of a violation in a log with several values that nobody has written. One alone may well have been invented.
+/// Takes the quotes off the stand-in for a first value, which would make it look like a value of the log.
+pub(super) fn reword(verdict: &mut Verdict) {
+    let sentence = match verdict {
+        Verdict::Valid => return,
+        Verdict::Invalid { witness } => &mut witness.reason,
+        Verdict::Unknown { reason } => reason,
+    };
+    *sentence = sentence.replace(&format!("\"{INITIAL}\""), "the initial value");
+}
+
+/// Warns if a log that is not valid has several values that nobody has written. One alone may well have been invented.
 pub(super) fn warning_of_missing_writes(verdict: &Verdict, unexplained_values: usize) -> Option<String> {
-    (matches!(verdict, Verdict::Invalid { .. }) && unexplained_values > 1).then(|| {
+    (*verdict != Verdict::Valid && unexplained_values > 1).then(|| {
         format!(
             "warning: the logs seem to be incomplete: beside one initial value for each key, {unexplained_values} values \
              were read that no row has written; add the files of all hosts and times before you believe this verdict"

@@ -113,6 +113,8 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
             outcome = Outcome::of(unknown(reason, &log));
         }
+        initial::reword(&mut outcome.judgement.verdict);
+
         let warning = initial::warning_of_missing_writes(&outcome.judgement.verdict, unexplained_values);
         outcome.judgement.notes.extend(warning);
         outcome.judgement.notes.extend(note);
@@ -120,7 +122,8 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     }
 
     let is_invalid = outcome.is_invalid() && !outcome.is_pinned;
-    let uses_clocks = criterion.profile().uses_real_time() && log.has_times();
+    let orders_clients_by_clocks = || criterion.profile().order == OrderUse::Clients && log.has_roaming_client();
+    let uses_clocks = (criterion.profile().uses_real_time() || orders_clients_by_clocks()) && log.has_times();
     let explanation =
         (is_invalid && is_of_whole_log && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED))
             .then(|| {

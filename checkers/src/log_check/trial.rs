@@ -206,7 +206,8 @@ impl Trial<'_> {
         let proof = self.verify(timeline, &judgement);
 
         if timeline.splits_clients() && self.criterion.profile().order == OrderUse::Clients {
-            judgement.notes.push("calls that a client had pending at once were taken to have no order".to_owned());
+            let note = "calls that a client had pending at once, as after a timeout, were taken to have no order";
+            judgement.notes.push(note.to_owned());
         }
 
         let ops_at = |order: &Linearization| order.order.iter().filter_map(|at| timeline.op_at(*at)).collect();

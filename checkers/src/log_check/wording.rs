@@ -16,6 +16,7 @@ pub(super) fn translate(judgement: &mut Judgement, timeline: &Timeline<'_>, log:
             Mention::Process(number) => Some(match log.client_name(timeline.client_of(number)) {
                 Some(name) if name.starts_with(|first: char| first.is_ascii_digit()) => format!("process {name}"),
                 Some(name) => name,
+                None if timeline.has_only_earlier_writes(number) => "an earlier client".to_owned(),
                 None => "a client".to_owned(),
             }),
         });

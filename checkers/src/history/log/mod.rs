@@ -36,6 +36,7 @@ mod units;
 mod unlogged;
 
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use rustc_hash::FxHashMap;
 
@@ -92,6 +93,7 @@ pub struct OperationLog {
     is_in_order_of_rows: bool,
     /// The completion at which that order contradicts the times.
     time_jump: Option<RowPlace>,
+    first_start: OnceLock<u64>,
     unit_guess: Option<UnitGuess>,
     /// The finest [resolution] of its times.
     tick: i64,
@@ -207,9 +209,19 @@ impl OperationLog {
         self.store.fill(op, is_completion, event);
         event.process =
             Process::Client(self.clients.get(self.op(op).client as usize).map_or(0, |client| client.number));
-        if self.is_keyed && !self.is_earlier_write(op) {
+
+        // An earlier write has no time. One long before the log would stretch the axis of a drawing.
+        if self.is_earlier_write(op) {
+            event.time = self.first_start();
+        } else if self.is_keyed {
             extract_key(event);
         }
+    }
+
+    /// Returns the time at which the first operation of the files began.
+    fn first_start(&self) -> u64 {
+        let starts = self.ops().take(self.operation_count()).map(|op| self.op(op).start);
+        *self.first_start.get_or_init(|| starts.min().unwrap_or(0).max(0).unsigned_abs())
     }
 
     /// Returns the call and the completion of an operation.

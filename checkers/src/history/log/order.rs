@@ -69,6 +69,13 @@ impl OperationLog {
         self.has_assumed_clocks
     }
 
+    /// Returns true if several clocks have timed the operations of one client, so that their order depends on the skew.
+    pub(crate) fn has_roaming_client(&self) -> bool {
+        let mut first_clocks = vec![None; self.clients.len()];
+        let mut of_clients = self.ops().map(|op| self.op(op)).filter(|op| op.client != NONE);
+        of_clients.any(|op| *first_clocks[op.client as usize].get_or_insert(op.clock) != op.clock)
+    }
+
     /// Returns the name of a clock of its graph.
     pub(crate) fn clock_name(&self, clock: u32) -> String {
         match self.store.clocks.name(clock) {

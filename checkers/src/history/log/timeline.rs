@@ -173,6 +173,12 @@ impl<'l> Timeline<'l> {
         self.owners.get(&process).copied().or_else(own).unwrap_or(NONE)
     }
 
+    /// Returns true for a process that has nothing but [earlier writes](OperationLog::is_earlier_write).
+    pub(crate) fn has_only_earlier_writes(&self, process: u64) -> bool {
+        let mut ops = self.extra_processes.iter().filter(|(_, own)| **own == process).peekable();
+        ops.peek().is_some() && ops.all(|(op, _)| self.log.is_earlier_write(*op))
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.moments.len()
     }

@@ -4,7 +4,7 @@ mod clocks;
 mod mappings;
 mod times;
 
-use grudge_checkers::history::{Format, csv};
+use grudge_checkers::history::{Format, Tape, csv};
 use grudge_checkers::log_check::{self, JudgedLog};
 use grudge_checkers::verdict::Verdict;
 use serde_json::{Value, json};
@@ -245,7 +245,7 @@ fn an_unknown_initial_value_is_the_oldest_at_every_level() {
 
     let verdict =
         |last| said(&judge(&[&format!("{HEADER}a,ok,read,7,0,1\na,ok,write,1,2,3\na,ok,read,{last},4,5\n")], &request));
-    assert_says(&verdict(7), "invalid", "held at first");
+    assert_says(&verdict(7), "invalid", "the initial value");
     assert_says(&verdict(1), "valid", "");
 }
 
@@ -326,4 +326,32 @@ fn a_log_without_outcomes_is_refused_with_the_mapping_that_reads_it() {
     let file = "start,end,f,key,value\n1,2,write,x,5\n3,4,read,x,5\n";
     assert_says(&mapped(&[file], json!({}), 0), "refused", r#"`"*" = "ok"` under [outcomes]"#);
     assert_says(&mapped(&[file], json!({ "outcomes": { "*": "ok" } }), 0), "valid", "");
+}
+
+#[test]
+fn a_violation_of_a_client_on_two_clocks_names_the_skew_that_explains_it() {
+    let file = "process,clock,type,f,value,start,end\na,x,ok,write,1,0,10\na,y,ok,read,,20,30\n";
+    assert_says(&said(&judge(&[file], &request(Some("sequential"), 0))), "invalid", "would be valid if clocks");
+}
+
+#[test]
+fn an_assumed_first_write_is_drawn_where_the_log_begins() {
+    let mut request = request(None, 0);
+    request.request.assumptions.has_unknown_initial = true;
+
+    let rows = "a,ok,read,7,1000,1001\na,ok,write,1,1002,1003\na,ok,read,7,1004,1005\n";
+    let judged = judge(&[&format!("{HEADER}{rows}")], &request);
+
+    let mut times = Vec::new();
+    judged.events().play(&mut |event| times.push(event.time)).expect("it is in memory");
+    assert_eq!((times.len(), times.iter().min()), (8, Some(&1000)), "{times:?}");
+}
+
+#[test]
+fn missing_writes_are_pointed_out_at_a_weaker_level_too() {
+    let mut request = request(Some("monotonic-reads"), 0);
+    request.request.assumptions.has_unknown_initial = true;
+
+    let rows = "a,ok,read,7,0,1\na,ok,read,8,2,3\na,ok,read,9,4,5\n";
+    assert_says(&said(&judge(&[&format!("{HEADER}{rows}")], &request)), "unknown", "the logs seem to be incomplete");
 }
