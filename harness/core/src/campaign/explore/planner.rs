@@ -276,6 +276,7 @@ impl Planner {
         self.learn_operations(essence);
         self.learn_sites(essence);
         self.learn_actions(essence);
+        self.learn_workers(essence);
         self.snapshots.add(&essence.spec, essence.snapshot_every);
 
         // One node decides a quorum soonest in the smallest cluster. Some messages are sent only in a larger one.
@@ -322,6 +323,17 @@ impl Planner {
         {
             // It may have kept the other actions from being rehearsed.
             self.prepared.extend(scouts::of_drill(Drill::Maintenance, &self.space, self.scale(), &mut self.rng));
+        }
+    }
+
+    /// Repeats the drill of depositions with fewer workers if they have kept every fault from being injected. They may
+    /// have taken all connections of the nodes, and left none for the request that finds the leader.
+    fn learn_workers(&mut self, essence: &Essence) {
+        let faults = &essence.schedule.faults;
+        let has_missed_all = !faults.is_empty() && faults.iter().all(|fault| fault.done.is_none());
+
+        if has_missed_all && essence.halt.is_none() && self.space.give_up_many_workers(&essence.spec) {
+            self.prepared.extend(scouts::of_drill(Drill::Depositions, &self.space, self.scale(), &mut self.rng));
         }
     }
 

@@ -152,7 +152,7 @@ mod tests {
     use super::super::space::SearchRequest;
     use super::*;
 
-    fn depositions(election: f64, overrides: Overrides) -> TestSpec {
+    fn space_of_etcd(overrides: Overrides) -> SearchSpace {
         let request = SearchRequest {
             base: TestSpec::usual("etcd".into(), None, 1, BackendKind::Processes),
             is_fixed: false,
@@ -162,16 +162,18 @@ mod tests {
             faults: None,
             overrides,
         };
-        let space = SearchSpace::new(request, BackendKind::Processes).expect("etcd can be searched");
+        SearchSpace::new(request, BackendKind::Processes).expect("etcd can be searched")
+    }
 
+    fn depositions(space: &SearchSpace, election: f64) -> TestSpec {
         let scale = Measurements { election: Some(election), ..Measurements::default() }.scale(space.base());
-        of_drill(Drill::Depositions, &space, scale, &mut ChaCha8Rng::seed_from_u64(1)).expect("etcd has a leader")
+        of_drill(Drill::Depositions, space, scale, &mut ChaCha8Rng::seed_from_u64(1)).expect("etcd has a leader")
     }
 
     #[test]
     fn some_workers_stay_free_while_a_leader_is_replaced() {
         for election in [0.2, 1.5, 10.0] {
-            let test = depositions(election, Overrides::default());
+            let test = depositions(&space_of_etcd(Overrides::default()), election);
             let waiting = test.rate.expect("it has a rate") * election;
             assert!(waiting < test.concurrency as f64, "{waiting} of {} workers wait", test.concurrency);
         }
@@ -180,6 +182,16 @@ mod tests {
     #[test]
     fn a_drill_keeps_the_number_of_workers_that_the_user_has_given() {
         let overrides = Overrides { concurrency: Some(4), ..Overrides::default() };
-        assert_eq!(depositions(0.5, overrides).concurrency, 4);
+        assert_eq!(depositions(&space_of_etcd(overrides), 0.5).concurrency, 4);
+    }
+
+    #[test]
+    fn a_drill_whose_workers_were_too_many_is_repeated_once_with_fewer() {
+        let mut space = space_of_etcd(Overrides::default());
+        let first = depositions(&space, 0.5);
+
+        assert!(space.give_up_many_workers(&first));
+        assert!(depositions(&space, 0.5).concurrency < first.concurrency);
+        assert!(!space.give_up_many_workers(&first));
     }
 }

@@ -139,6 +139,8 @@ pub(super) struct SearchSpace {
     pub(super) faults: Vec<FaultSelector>,
     /// Set if partitions were asked for, and can also cut off the clients. A single node has no others.
     may_cut_clients: bool,
+    /// False if tests with spare workers get no more than other tests may have.
+    admits_many_workers: bool,
     pub(super) nodes: Vec<(usize, u32)>,
     pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
     pub(super) left_out: Vec<LeftOut>,
@@ -174,6 +176,8 @@ impl SearchSpace {
         let mut space = SearchSpace {
             nodes: node_counts(&request, &system),
             parameters: if request.is_fixed { BTreeMap::new() } else { system.explored_parameters() },
+            // A client program needs a process for each worker.
+            admits_many_workers: !system.has_client_program(),
             request,
             requested_rate,
             system,
@@ -575,15 +579,27 @@ impl SearchSpace {
     /// see what it answers between the election of its successor and its own resignation. That time is short, so they
     /// share a single key.
     pub(super) fn with_spare_workers(&self, spec: TestSpec, scale: TimeScale) -> TestSpec {
-        // A client program needs a process for each worker.
-        let concurrency = match self.system.has_client_program() {
-            true => spec.nodes * *WORKERS_PER_NODE.end() as usize,
-            false => WORKERS_WITH_SPARE_ONES,
+        let concurrency = match self.admits_many_workers {
+            true => WORKERS_WITH_SPARE_ONES,
+            false => spec.nodes * *WORKERS_PER_NODE.end() as usize,
         };
 
         let lasting_rate = concurrency as f64 / (ELECTIONS_WITH_SPARE_WORKERS * scale.election).as_secs_f64();
         let rate = lasting_rate.ceil().min(MAX_RATE_WITH_SPARE_WORKERS);
         TestSpec { concurrency, rate: Some(rate), keys: Some(1), ..spec }
+    }
+
+    /// Gives later tests fewer spare workers if this one has had many. Returns true if it did.
+    pub(super) fn give_up_many_workers(&mut self, spec: &TestSpec) -> bool {
+        let is_drawn = spec.concurrency == WORKERS_WITH_SPARE_ONES && self.request.overrides.concurrency.is_none();
+        if !self.admits_many_workers || !is_drawn || !self.can_use_spare_workers(spec) {
+            return false;
+        }
+
+        self.admits_many_workers = false;
+        let why = "no fault could be injected with them; the nodes may admit only a few connections";
+        self.leave_out(vec![format!("{WORKERS_WITH_SPARE_ONES} workers")], why);
+        true
     }
 
     fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {

@@ -185,7 +185,7 @@ impl SearchReport {
             format!("defect {number}: {}", first.symptoms[0]),
             format!("  {}", first.symptoms[0].reason),
             format!(
-                "  in {}, first in run {} after {:.0} s: {}",
+                "  in {}, first in run {} (measuring runs included) after {:.0} s: {}",
                 counted(runs, "run"),
                 first.first_run,
                 first.seconds,
@@ -211,8 +211,7 @@ impl SearchReport {
         let shrink = |run: &str| format!("{} shrink {}{real}", program::name(), quoted(run));
 
         let Some(small) = small else {
-            lines
-                .push(format!("  no smaller test has shown it in the time for shrinking; try: {}", shrink(&first.run)));
+            lines.push(format!("  it has no small test yet; try: {}", shrink(&first.run)));
             if number > 1 {
                 lines.push("  it may be a further sign of an earlier defect".to_owned());
             }

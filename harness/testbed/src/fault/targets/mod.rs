@@ -165,7 +165,7 @@ impl ClientCandidates {
 
 impl ClusterView<'_> {
     fn leader(&self) -> Result<usize, String> {
-        self.leader.ok_or_else(|| "the cluster has no leader at the moment".to_owned())
+        self.leader.ok_or_else(|| "the cluster has no leader at the moment, or it does not answer".to_owned())
     }
 
     /// Returns the index of a node, or the number of nodes for the clients.
