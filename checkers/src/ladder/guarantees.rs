@@ -261,7 +261,11 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
                 ([], true) => ReadOrigin::Nothing,
                 ([source], false) => ReadOrigin::Write(*source),
                 (written, _) => {
-                    let why = if written.is_empty() { "was never written" } else { "was there more than once" };
+                    let why = if written.is_empty() {
+                        "was never written (is a file missing?)"
+                    } else {
+                        "was there more than once"
+                    };
                     let left = || format!("{}, which {why}, so its order is unknown", record.describe(at));
                     if call.happened {
                         left_out.get_or_insert_with(left);

@@ -13,6 +13,7 @@ use crate::gate::{Assumptions, Canonical, Criterion, OrderUse};
 use crate::graph::OpId;
 use crate::history::log::OperationLog;
 use crate::history::{Event, History, Kind, Operation};
+use crate::judgement::Judgement;
 use crate::model::{CasRegister, Data, Datum, Meaning, Model};
 use crate::verdict::Verdict;
 
@@ -96,13 +97,16 @@ pub(super) fn doubt(
 }
 
 /// Takes the quotes off the stand-in for a first value, which would make it look like a value of the log.
-pub(super) fn reword(verdict: &mut Verdict) {
-    let sentence = match verdict {
-        Verdict::Valid => return,
-        Verdict::Invalid { witness } => &mut witness.reason,
-        Verdict::Unknown { reason } => reason,
+pub(super) fn reword(Judgement { verdict, notes, .. }: &mut Judgement) {
+    let reason = match verdict {
+        Verdict::Valid => None,
+        Verdict::Invalid { witness } => Some(&mut witness.reason),
+        Verdict::Unknown { reason } => Some(reason),
     };
-    *sentence = sentence.replace(&format!("\"{INITIAL}\""), "the initial value");
+
+    for sentence in notes.iter_mut().chain(reason) {
+        *sentence = sentence.replace(&format!("\"{INITIAL}\""), "the initial value");
+    }
 }
 
 /// Warns if a log that is not valid has several values that nobody has written. One alone may well have been invented.

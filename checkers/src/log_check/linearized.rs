@@ -10,7 +10,7 @@ use super::clocks::Times;
 use super::outcome::Outcome;
 use super::trial::{MAX_TINY, Trial};
 use crate::checker::Checker;
-use crate::gate::Criterion;
+use crate::gate::{Criterion, OrderUse};
 use crate::graph::{Bounds, HappenedBefore};
 use crate::history::log::Timeline;
 use crate::judgement::Decider;
@@ -28,7 +28,17 @@ impl Trial<'_> {
         if !is_blurred || self.log.operation_count() <= MAX_TINY {
             return None;
         }
+        self.by_linearization(order, bounds)
+    }
 
+    /// Does the same for a level of the ladder that is about the order of each client, however few operations there are.
+    pub(super) fn as_weaker_than_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+        let is_level = matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(_)));
+        let is_of_clients = self.criterion.profile().order == OrderUse::Clients;
+        (is_level && is_of_clients && order.skew > 0).then(|| self.by_linearization(order, bounds))?
+    }
+
+    fn by_linearization(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
         let trial = Trial { criterion, verifies: false, ..*self };
         let times = Times::new(self.log, order);

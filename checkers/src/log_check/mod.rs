@@ -113,7 +113,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
             outcome = Outcome::of(unknown(reason, &log));
         }
-        initial::reword(&mut outcome.judgement.verdict);
+        initial::reword(&mut outcome.judgement);
 
         let warning = initial::warning_of_missing_writes(&outcome.judgement.verdict, unexplained_values);
         outcome.judgement.notes.extend(warning);

@@ -38,8 +38,11 @@ pub(super) fn explain(
 
     let mut invalid = given / step;
     let mut valid = None;
+    let mut tried = invalid;
     while invalid < most && valid != Some(invalid + 1) {
-        let steps = valid.map_or((2 * invalid + 1).min(most), |valid| invalid.midpoint(valid));
+        let steps = valid.map_or((2 * tried + 1).min(most), |valid| invalid.midpoint(valid));
+        tried = steps;
+
         let verdict = (!bounds.is_over()).then(|| {
             initial::set_writes(log, criterion, assumptions, steps * step);
             Trial { log, criterion, assumptions, verifies: false, max_drift: None }
@@ -51,6 +54,8 @@ pub(super) fn explain(
         match verdict {
             Some(Verdict::Valid) => valid = Some(steps),
             Some(Verdict::Invalid { .. }) => invalid = steps,
+            // A larger skew may still be known to explain it.
+            Some(Verdict::Unknown { .. }) if valid.is_none() && steps < most => {}
             _ => return SkewExplanation::Between((invalid * step).max(given), valid.map(|valid| valid * step)),
         }
     }
@@ -73,7 +78,7 @@ impl SkewExplanation {
 
     /// Returns true if it is worth a line for a user who has not asked.
     pub(super) fn is_telling(&self, given: i64) -> bool {
-        matches!(self, SkewExplanation::Smallest(_)) || given > 0
+        matches!(self, SkewExplanation::Smallest(_) | SkewExplanation::Between(_, Some(_))) || given > 0
     }
 }
 

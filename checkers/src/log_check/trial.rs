@@ -169,6 +169,7 @@ impl Trial<'_> {
         }
 
         let decided = self.by_proven_client_order(order, bounds.share(0.2));
+        let decided = decided.or_else(|| self.as_weaker_than_linearizable(order, bounds.share(0.4)));
         let decided = decided.or_else(|| self.with_solved_clocks(order, bounds));
         decided.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
     }

@@ -154,6 +154,27 @@ impl<'l> Timeline<'l> {
         self.owners.values().any(|client| *client != NONE)
     }
 
+    /// Returns true if a client begins a call while it waits for an answer that another clock has timed.
+    pub(crate) fn overlaps_across_clocks(&self) -> bool {
+        let mut pending: FxHashMap<u32, Vec<OpId>> = FxHashMap::default();
+        for moment in &self.moments {
+            let (Moment::Call(id) | Moment::LateCall(id) | Moment::Return(id)) = *moment else { continue };
+            let op = self.log.op(id);
+            if op.client == NONE || op.outcome == Kind::Info {
+                continue;
+            }
+
+            let own = pending.entry(op.client).or_default();
+            match moment {
+                Moment::Return(_) => own.retain(|other| *other != id),
+                // All that are pending have one clock, or this would have returned.
+                _ if own.first().is_some_and(|other| self.log.op(*other).clock != op.clock) => return true,
+                _ => own.push(id),
+            }
+        }
+        false
+    }
+
     /// Returns the operation of the event at a position.
     pub(crate) fn op_at(&self, position: usize) -> Option<OpId> {
         match *self.moments.get(position)? {

@@ -222,7 +222,9 @@ impl Solver<'_> {
         let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds);
         let is_faithful = ignores_clients(trial) || !timeline.splits_clients();
 
-        if outcome.is_valid() && (is_faithful || !trial.has_graph_search()) {
+        // A call that overlaps another of its client loses its order with all of them. Offsets that bring that about
+        // would hide a violation instead of explaining it.
+        if outcome.is_valid() && (is_faithful || !trial.has_graph_search() && !timeline.overlaps_across_clocks()) {
             let outcome = if trial.verifies { trial.on_timeline(&timeline, self.bounds) } else { outcome };
             Err(Solution::Decided(Box::new(Outcome { offsets: Some(self.search.offsets.clone()), ..outcome })))
         } else if !outcome.is_invalid() {

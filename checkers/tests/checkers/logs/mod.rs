@@ -355,3 +355,14 @@ fn missing_writes_are_pointed_out_at_a_weaker_level_too() {
     let rows = "a,ok,read,7,0,1\na,ok,read,8,2,3\na,ok,read,9,4,5\n";
     assert_says(&said(&judge(&[&format!("{HEADER}{rows}")], &request)), "unknown", "the logs seem to be incomplete");
 }
+
+#[test]
+fn no_skew_explains_a_violation_that_one_clock_has_timed() {
+    let file = "process,clock,type,f,value,start,end\n\
+                a,x,ok,write,1,0,10\na,x,ok,write,2,20,30\na,y,ok,read,2,40,50\na,x,ok,read,1,60,70\n";
+    for (model, skew) in [("sequential", 30), ("sequential", 500), ("read-your-writes", 30), ("read-your-writes", 500)]
+    {
+        let said = said(&judge(&[file], &request(Some(model), skew)));
+        assert!(!said.starts_with("valid"), "{model} with a skew of {skew}: {said}");
+    }
+}
