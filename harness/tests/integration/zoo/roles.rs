@@ -69,6 +69,24 @@ fn the_first_leader_is_the_one_that_the_test_asks_for() {
 }
 
 #[test]
+#[ignore = "runs in `make test-long`"]
+fn the_first_leader_wins_although_deposed_leaders_are_preferred() {
+    let Some(_turn) = crate::binary::is_installed("zookeeper").then(|| crate::binary::turn("zoo")).flatten() else {
+        return;
+    };
+
+    // n4 and n5 start only once the others have elected n3, which then takes turns with n5.
+    let wait = "[ {id} -lt 4 ] || [ -e {home}/started ] || \
+                until (exec 3<>/dev/tcp/n3/2181 && echo srvr >&3 && grep -q leader <&3); do sleep 0.1; done; \
+                touch {home}/started; exec \"$@\"";
+    let java = grudge::system::System::named("zookeeper").expect("it is built in").command;
+    let command = json!([["bash", "-c", wait, "bash"].map(str::to_owned).to_vec(), java].concat());
+
+    let file = format!("like = 'zookeeper'\nname = 'late'\ncommand = {command}");
+    crate::binary::run(&file, "test test.toml --nodes 5 --first-leader n4 --faults none --time 1s", 0);
+}
+
+#[test]
 fn a_follower_that_only_refuses_is_not_accused() {
     let Some(test) = ZooTest::new(&format!("exec {SERVER} refusing"), &[], "") else { return };
     let printed = test.run_with(&["--nodes", "2", "--faults", "none", "--recovery", "5s"], 2);
