@@ -31,11 +31,14 @@ impl Trial<'_> {
         self.by_linearization(order, bounds)
     }
 
-    /// Does the same for a level of the ladder that is about the order of each client, however few operations there are.
-    pub(super) fn as_weaker_than_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+    /// Does the same, once other ways have failed, for any level that is about the order of each client.
+    pub(super) fn as_implied_level(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+        let profile = self.criterion.profile();
         let is_level = matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(_)));
-        let is_of_clients = self.criterion.profile().order == OrderUse::Clients;
-        (is_level && is_of_clients && order.skew > 0).then(|| self.by_linearization(order, bounds))?
+        let is_of_clients = profile.order == OrderUse::Clients && !profile.is_of_last_reads;
+
+        let was_tried = self.searches_sequential_order() && self.log.operation_count() > MAX_TINY;
+        (is_level && is_of_clients && order.skew > 0 && !was_tried).then(|| self.by_linearization(order, bounds))?
     }
 
     fn by_linearization(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {

@@ -169,7 +169,7 @@ impl Trial<'_> {
         }
 
         let decided = self.by_proven_client_order(order, bounds.share(0.2));
-        let decided = decided.or_else(|| self.as_weaker_than_linearizable(order, bounds.share(0.4)));
+        let decided = decided.or_else(|| self.as_implied_level(order, bounds.share(0.4)));
         let decided = decided.or_else(|| self.with_solved_clocks(order, bounds));
         decided.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
     }
@@ -207,7 +207,7 @@ impl Trial<'_> {
         let proof = self.verify(timeline, &judgement);
 
         if timeline.splits_clients() && self.criterion.profile().order == OrderUse::Clients {
-            let note = "calls that a client had pending at once, as after a timeout, were taken to have no order";
+            let note = "calls that a client had pending at once, as after a timeout, were taken for those of different clients";
             judgement.notes.push(note.to_owned());
         }
 

@@ -93,6 +93,7 @@ pub struct OperationLog {
     is_in_order_of_rows: bool,
     /// The completion at which that order contradicts the times.
     time_jump: Option<RowPlace>,
+    /// Kept by [`OperationLog::first_start`].
     first_start: OnceLock<u64>,
     unit_guess: Option<UnitGuess>,
     /// The finest [resolution] of its times.

@@ -47,8 +47,8 @@ const MAX_DAYS: i64 = 30;
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ExploreArgs {
-    /// Time limit. The first few runs measure the system, and always finish. After a finding, the last third is for
-    /// shrinking; a late finding gets that time in addition
+    /// Time limit. The first runs measure the system, and at least half of it follows them. After a finding, the last
+    /// third is for shrinking; a late finding gets that time in addition
     #[arg(long, value_name = "T", default_value = "10m", value_parser = parse_budget, help_heading = SEARCH)]
     pub(super) budget: SignedDuration,
     /// End the search after so many runs; in simulation, these and --seed repeat a search

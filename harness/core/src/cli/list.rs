@@ -1,8 +1,6 @@
 //! `grudge list`: lists what this build supports.
 
-use std::cell::LazyCell;
 use std::fmt::Write as _;
-use std::ops::Deref;
 use std::path::PathBuf;
 
 use anyhow::Context;
@@ -85,13 +83,8 @@ struct Installation {
 
 pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     let wanted = ListKind::value_variants().iter().copied().filter(|what| args.what.is_none_or(|only| only == *what));
-    let own = read_systems(&args.files)?;
-
-    // Few lists need the built-in systems, which take a while to read.
-    let has_built_in = own.is_empty() || args.json;
-    let systems = LazyCell::new(|| if has_built_in { [System::all(), own].concat() } else { own });
+    let systems = systems(args)?;
     let sections = Vec::from_iter(wanted.map(|what| (what, items(what, &systems))));
-
     if args.json {
         let items: Vec<&ListItem> = sections.iter().flat_map(|(_, items)| items).collect();
         terminal::print(&(json::pretty(&items).context("cannot write the list as JSON")? + "\n"));
@@ -121,7 +114,7 @@ pub(super) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-fn items(what: ListKind, systems: &impl Deref<Target = Vec<System>>) -> Vec<ListItem> {
+fn items(what: ListKind, systems: &[System]) -> Vec<ListItem> {
     match what {
         ListKind::Systems => systems.iter().cloned().map(system).collect(),
         ListKind::Releases => systems.iter().filter_map(releases).collect(),
@@ -148,9 +141,14 @@ fn items(what: ListKind, systems: &impl Deref<Target = Vec<System>>) -> Vec<List
     }
 }
 
-fn read_systems(files: &[PathBuf]) -> Result<Vec<System>, Failure> {
-    let mut systems = Vec::new();
-    for file in files {
+/// Returns the systems that are asked for. Few lists need any.
+fn systems(args: &ListArgs) -> Result<Vec<System>, Failure> {
+    if !matches!(args.what, None | Some(ListKind::Systems | ListKind::Releases | ListKind::Parameters)) {
+        return Ok(Vec::new());
+    }
+
+    let mut systems = if args.files.is_empty() || args.json { System::all() } else { Vec::new() };
+    for file in &args.files {
         let system = System::read(file)?;
         warn_of_mistakes(&system, None);
         systems.push(system);

@@ -12,10 +12,10 @@ use super::mapping::{Field, Rule, Status};
 use super::pattern::Pattern;
 use super::table::{TableKind, TableRow};
 use crate::history::{Kind, ReadError, clients, text};
+pub(super) use interval::RowInterval;
 
 /// The advice for a log that has no outcomes. They are not guessed, since a failed write would then count as done.
 const WITHOUT_OUTCOMES: &str = " (if every row has succeeded, a mapping can say `\"*\" = \"ok\"` under [outcomes])";
-pub(super) use interval::RowInterval;
 
 /// A row with the meaning of its columns.
 pub(super) struct MappedRow<'r> {
