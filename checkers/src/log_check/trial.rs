@@ -58,7 +58,21 @@ impl Trial<'_> {
             ));
         }
 
-        Outcome { is_searched: true, ..self.criterion.checking(|| self.on_order(&order, bounds)) }
+        let outcome = self.criterion.checking(|| self.or_by_each_clock(self.on_order(&order, bounds), bounds));
+        Outcome { is_searched: true, ..outcome }
+    }
+
+    /// Replaces an outcome by a violation that the calls of a client on one clock prove. A call that seems to overlap
+    /// one on another clock loses its order with all others, which may have hidden that.
+    fn or_by_each_clock(&self, outcome: Outcome, bounds: Bounds) -> Outcome {
+        let profile = self.criterion.profile();
+        let is_of_clients = profile.order == OrderUse::Clients && !profile.is_of_last_reads;
+        if outcome.is_invalid() || !is_of_clients || !self.log.has_roaming_client() {
+            return outcome;
+        }
+
+        let apart = self.on_timeline(&Timeline::apart_by_clocks(self.log), bounds.share(0.5));
+        if apart.is_invalid() { apart } else { outcome }
     }
 
     pub(super) fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {

@@ -104,6 +104,30 @@ impl<'l> Timeline<'l> {
         Timeline::of(log, ops.flat_map(|op| [Moment::Call(op), Moment::Return(op)]).collect())
     }
 
+    /// Returns the events with other processes for each clock of a client. A process then has only an order that one
+    /// clock proves, whatever the skew is.
+    pub(crate) fn apart_by_clocks(log: &'l OperationLog) -> Timeline<'l> {
+        let mut timeline = Timeline::loose(log, log.ops(), 0);
+        let mut idle: FxHashMap<(u32, u32), Vec<u64>> = FxHashMap::default();
+        let first_process = timeline.first_free_process();
+        let mut count = 0;
+
+        for moment in &timeline.moments {
+            let (Moment::Call(id) | Moment::LateCall(id) | Moment::Return(id)) = *moment else { continue };
+            let op = log.op(id);
+            let own = idle.entry((op.client, op.clock)).or_default();
+
+            if *moment != Moment::Return(id) {
+                let process = own.pop().unwrap_or(first_process.wrapping_add(count));
+                count += u64::from(timeline.owners.insert(process, op.client).is_none());
+                timeline.extra_processes.insert(id, process);
+            } else if op.client != NONE && op.clock != NONE {
+                own.push(timeline.extra_processes[&id]);
+            }
+        }
+        timeline
+    }
+
     /// A process makes one call at a time, so a client with several pending calls gets further processes.
     fn of(log: &'l OperationLog, moments: Vec<Moment>) -> Timeline<'l> {
         let mut timeline = Timeline {

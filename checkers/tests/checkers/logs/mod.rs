@@ -360,9 +360,24 @@ fn missing_writes_are_pointed_out_at_a_weaker_level_too() {
 fn no_skew_explains_a_violation_that_one_clock_has_timed() {
     let file = "process,clock,type,f,value,start,end\n\
                 a,x,ok,write,1,0,10\na,x,ok,write,2,20,30\na,y,ok,read,2,40,50\na,x,ok,read,1,60,70\n";
-    for (model, skew) in [("sequential", 30), ("sequential", 500), ("read-your-writes", 30), ("read-your-writes", 500)]
-    {
-        let said = said(&judge(&[file], &request(Some(model), skew)));
-        assert!(!said.starts_with("valid"), "{model} with a skew of {skew}: {said}");
+    for skew in [30, 500] {
+        assert_says(&said(&judge(&[file], &request(Some("sequential"), skew))), "invalid", "");
+    }
+}
+
+#[test]
+fn offsets_that_only_make_the_calls_of_a_client_overlap_prove_nothing() {
+    // Without versions, it takes both reads to contradict every order of the writes.
+    let file = "process,clock,type,f,value,start,end\n\
+                a,x,ok,write,1,0,10\na,x,ok,write,2,20,30\na,y,ok,read,2,40,50\na,x,ok,read,1,60,70\n";
+    assert_says(&said(&judge(&[file], &request(Some("read-your-writes"), 30))), "unknown", "");
+}
+
+#[test]
+fn a_call_that_overlaps_one_on_another_clock_keeps_its_order_on_its_own() {
+    let file = "process,clock,type,f,value,start,end\n\
+                a,x,ok,write,1,0,5\na,x,ok,write,2,15,20\na,y,ok,read,2,50,55\na,x,ok,read,1,52,57\n";
+    for skew in [0, 30] {
+        assert_says(&said(&judge(&[file], &request(Some("sequential"), skew))), "invalid", "");
     }
 }
