@@ -22,6 +22,13 @@ impl Trial<'_> {
         matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(Level::Sequential)))
     }
 
+    /// Returns true for a level that goes only by the order of each client. Linearizability implies it, and it still
+    /// holds if a client's calls are taken for those of several clients.
+    pub(super) fn is_level_of_clients(&self) -> bool {
+        matches!(self.criterion.checker(), Some(Checker::Level(_)))
+            && self.criterion.profile().order == OrderUse::Clients
+    }
+
     /// Returns `valid`, or none if that is not shown in this way.
     pub(super) fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
@@ -33,12 +40,8 @@ impl Trial<'_> {
 
     /// Does the same, once other ways have failed, for any level that is about the order of each client.
     pub(super) fn as_implied_level(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        let profile = self.criterion.profile();
-        let is_level = matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(_)));
-        let is_of_clients = profile.order == OrderUse::Clients && !profile.is_of_last_reads;
-
         let was_tried = self.searches_sequential_order() && self.log.operation_count() > MAX_TINY;
-        (is_level && is_of_clients && order.skew > 0 && !was_tried).then(|| self.by_linearization(order, bounds))?
+        (self.is_level_of_clients() && order.skew > 0 && !was_tried).then(|| self.by_linearization(order, bounds))?
     }
 
     fn by_linearization(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {

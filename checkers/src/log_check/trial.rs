@@ -65,9 +65,7 @@ impl Trial<'_> {
     /// Replaces an outcome by a violation that the calls of a client on one clock prove. A call that seems to overlap
     /// one on another clock loses its order with all others, which may have hidden that.
     fn or_by_each_clock(&self, outcome: Outcome, bounds: Bounds) -> Outcome {
-        let profile = self.criterion.profile();
-        let is_of_clients = profile.order == OrderUse::Clients && !profile.is_of_last_reads;
-        if outcome.is_invalid() || !is_of_clients || !self.log.has_roaming_client() {
+        if outcome.is_invalid() || !self.is_level_of_clients() || !self.log.has_roaming_client() {
             return outcome;
         }
 
