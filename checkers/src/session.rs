@@ -40,12 +40,22 @@ pub fn check(history: &History) -> Verdict {
 #[must_use]
 pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     let mut sessions: BTreeMap<Process, Session<Option<&str>, Operation<'_>>> = BTreeMap::new();
+    let mut pending: BTreeMap<Process, Vec<(Operation<'_>, SessionStep)>> = BTreeMap::new();
     let mut has_versions = false;
+
     for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
         let Some(step) = SessionStep::of(operation) else { continue };
         has_versions |= step.has_version();
-        let session = sessions.entry(operation.process()).or_default();
-        if let Some(violation) = session.take(operation.key(), step, *operation) {
+
+        // An operation joins the past of its session only when it has returned.
+        let session = sessions.entry(operation.session()).or_default();
+        let pending = pending.entry(operation.session()).or_default();
+        for (earlier, step) in pending.extract_if(.., |(earlier, _)| earlier.ret < Some(operation.call)) {
+            session.remember(earlier.key(), step, earlier);
+        }
+        pending.push((*operation, step));
+
+        if let Some(violation) = session.check(&operation.key(), step, operation) {
             return violation.name().diagnosis(violation.witness(|operation| *operation));
         }
     }
@@ -99,6 +109,17 @@ struct SeenVersion<O> {
     is_write: bool,
 }
 
+impl<O> SeenVersion<O> {
+    /// Returns the version of a step, or gives the operation back if it has none.
+    fn of(step: SessionStep, operation: O) -> Result<SeenVersion<O>, O> {
+        match step {
+            SessionStep::Read(version) => Ok(SeenVersion { operation, version, is_write: false }),
+            SessionStep::Write(version) => Ok(SeenVersion { operation, version, is_write: true }),
+            SessionStep::Other => Err(operation),
+        }
+    }
+}
+
 /// The versions that a session has seen. Keys are remembered as `K`, operations as `O`.
 pub(crate) struct Session<K, O> {
     /// The newest version of each key.
@@ -124,36 +145,37 @@ pub(crate) struct SessionViolation<O> {
 }
 
 impl<K: Eq + Hash, O: Clone> Session<K, O> {
-    /// Takes the next operation of the session, and returns the guarantee that it violates, if any.
-    pub(crate) fn take(&mut self, key: K, step: SessionStep, operation: O) -> Option<SessionViolation<O>> {
-        let (version, is_write) = match step {
-            SessionStep::Read(version) => (version, false),
-            SessionStep::Write(version) => (version, true),
-            SessionStep::Other => {
-                self.moved = Some(operation);
-                return None;
+    /// Returns the guarantee that an operation violates if it follows all that are remembered.
+    pub(crate) fn check(&self, key: &K, step: SessionStep, operation: &O) -> Option<SessionViolation<O>> {
+        // A write has to be newer than all that the session has seen of any key. A read must only not go back on its
+        // own key.
+        let before = match step {
+            SessionStep::Write(version) => self.top.as_ref().filter(|before| version <= before.version)?,
+            SessionStep::Read(version) => self.newest.get(key).filter(|before| version < before.version)?,
+            SessionStep::Other => return None,
+        };
+
+        let seen = SeenVersion::of(step, operation.clone()).ok()?;
+        let guarantee = match (before.is_write, seen.is_write) {
+            (false, false) => "monotonic reads",
+            (true, false) => "read your writes",
+            (true, true) => "monotonic writes",
+            (false, true) => "writes follow reads",
+        };
+        Some(SessionViolation { guarantee, before: before.clone(), moved: self.moved.clone(), seen })
+    }
+
+    /// Adds an operation to the past of the session.
+    pub(crate) fn remember(&mut self, key: K, step: SessionStep, operation: O) {
+        let seen = match SeenVersion::of(step, operation) {
+            Ok(seen) => seen,
+            Err(other) => {
+                self.moved = Some(other);
+                return;
             }
         };
 
-        let seen = SeenVersion { operation, version, is_write };
-
-        // A write has to be newer than all that the session has seen of any key. A read must only not go back on its
-        // own key.
-        let before = match is_write {
-            true => self.top.as_ref().filter(|before| version <= before.version),
-            false => self.newest.get(&key).filter(|before| version < before.version),
-        };
-
-        if let Some(before) = before {
-            let guarantee = match (before.is_write, is_write) {
-                (false, false) => "monotonic reads",
-                (true, false) => "read your writes",
-                (true, true) => "monotonic writes",
-                (false, true) => "writes follow reads",
-            };
-            return Some(SessionViolation { guarantee, before: before.clone(), moved: self.moved.clone(), seen });
-        }
-
+        let version = seen.version;
         if self.top.as_ref().is_none_or(|top| top.version < version) {
             self.top = Some(seen.clone());
         }
@@ -162,7 +184,6 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
         if newest.version < version {
             *newest = seen;
         }
-        None
     }
 
     /// Returns the number of keys and operations that it remembers.

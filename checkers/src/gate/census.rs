@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::time_jump::{TimeJump, TimeWatch};
 use super::{Assumption, Assumptions, Profile};
-use crate::history::{Event, Kind, Process, USED_EXTRAS};
+use crate::history::{Event, Kind, Process, SESSION, USED_EXTRAS};
 use crate::judgement::Judgement;
 use crate::model::{FailedCas, NullReads};
 use crate::verdict::{Verdict, Witness};
@@ -57,7 +57,8 @@ impl Census {
         self.has_keys |= event.key.is_some();
         self.has_values |= !event.value.is_null();
         if position < SEARCHED_EVENTS {
-            let unused = event.extra.iter().filter(|(name, _)| !USED_EXTRAS.contains(&name.as_str()));
+            let unused =
+                event.extra.iter().filter(|(name, _)| !USED_EXTRAS.contains(&name.as_str()) && name != SESSION);
             self.unused_fields.extend(unused.map(|(name, _)| name.clone()));
         }
 
@@ -234,7 +235,10 @@ impl Census {
         if has_default_initial && assumptions.is_jepsen && (witness.is_some() || self.has_found_zero) {
             notes.push("at first each register held 0; `--initial` names another value, such as null".to_owned());
         }
-        if has_default_initial && !assumptions.has_unknown_initial && witness.is_some_and(reads_unwritten_value) {
+        if has_default_initial
+            && !assumptions.has_unknown_initial
+            && witness.is_some_and(|it| reads_unwritten_value(it, profile))
+        {
             let advice = "if a file with writes is missing, add it; if the keys had values before the history began, \
                           `--unknown-initial` says so";
             notes.push(advice.to_owned());
@@ -258,7 +262,13 @@ fn listed(counts: &[&NameCount]) -> String {
 }
 
 /// Returns true if a counterexample has a read of a value, and no attempt to write that.
-fn reads_unwritten_value(witness: &Witness) -> bool {
+fn reads_unwritten_value(witness: &Witness, profile: &Profile) -> bool {
+    // One that compares versions, or the last reads of nodes, leaves out the writes.
+    let compares_versions = witness.events.iter().filter(|event| event.version.is_some()).count() > 1;
+    if compares_versions || profile.is_of_last_reads {
+        return false;
+    }
+
     let (reads, updates): (Vec<_>, Vec<_>) = witness.events.iter().partition(|event| event.f == "read");
     let is_written = |read: &Event| updates.iter().any(|it| it.value == read.value || it.value[1] == read.value);
     reads.iter().any(|read| read.kind == Kind::Ok && !read.value.is_null() && !is_written(read))

@@ -18,6 +18,9 @@ pub(crate) struct Profile {
     pub(crate) observers: &'static [&'static str],
     pub(crate) assumptions: &'static [Assumption],
     pub(crate) order: OrderUse,
+    /// True if it goes by [sessions](crate::history::Event::session), and never by processes. Otherwise, if it uses the
+    /// order of clients, it needs one process for each.
+    pub(crate) reads_sessions: bool,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
     /// False if it takes all operations for those of one object, whatever their keys.
@@ -105,6 +108,7 @@ impl Profile {
             observers: &[],
             assumptions: &[],
             order: OrderUse::RealTime,
+            reads_sessions: false,
             needs_values: true,
             uses_keys: true,
             shows_all: false,
@@ -132,6 +136,10 @@ impl Profile {
 
     pub(crate) const fn using(self, order: OrderUse) -> Profile {
         Profile { order, ..self }
+    }
+
+    pub(crate) const fn reading_sessions(self) -> Profile {
+        Profile { reads_sessions: true, ..self }
     }
 
     pub(crate) const fn without_values(self) -> Profile {
@@ -183,6 +191,11 @@ impl Profile {
         !matches!(self.order, OrderUse::Nothing | OrderUse::Clients)
     }
 
+    /// Returns true if it may matter who has made a call.
+    pub(crate) fn uses_clients(&self) -> bool {
+        !matches!(self.order, OrderUse::Nothing | OrderUse::RealTime)
+    }
+
     /// Returns true if an operation of this name is checked.
     pub(crate) fn checks(&self, name: &str) -> bool {
         self.operations.is_empty() || self.operations.contains(&name)
@@ -216,14 +229,16 @@ impl Checker {
         match self {
             Checker::Linearizable(model) => of_model(model),
             Checker::Set => Profile::OF_SETS,
-            Checker::Lease => Profile::of(&["grant", "renew", "check", "revoke"]).using(OrderUse::Durations),
+            Checker::Lease => {
+                Profile::of(&["grant", "renew", "check", "revoke"]).using(OrderUse::Durations).reading_sessions()
+            }
             Checker::Holders => {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
                 profile.using(OrderUse::Both).without_values().showing_all()
             }
             Checker::Session => Profile {
                 others: Others::AllHarmless,
-                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).showing_all()
+                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).reading_sessions().showing_all()
             },
             Checker::Pairs => Profile::of(&["write", "read"]).observed_by(&["read"]).using(OrderUse::Nothing),
             Checker::Counter => Profile::OF_COUNTERS,
@@ -285,7 +300,8 @@ fn of_model(model: Named) -> Profile {
 
 fn of_level(order: OrderUse) -> Profile {
     let registers = Profile::of_registers(&["read", "write", "cas"]);
-    registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS).using(order).showing_all()
+    let levels = registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS);
+    levels.using(order).reading_sessions().showing_all()
 }
 
 fn of_transactions(promise: Promise) -> Profile {
@@ -297,5 +313,8 @@ fn of_transactions(promise: Promise) -> Profile {
     };
 
     let assumptions: &[Assumption] = if promise.kind == Kind::RwRegister { &[Assumption::Initial] } else { &[] };
-    Profile::of(&[]).on(ObjectKind::Transactional).using(order).assuming(assumptions).showing_all()
+    let profile = Profile::of(&[]).on(ObjectKind::Transactional).using(order).assuming(assumptions).showing_all();
+
+    // That inference goes by sessions at any level.
+    Profile { reads_sessions: profile.uses_clients() || promise.inference == Inference::Sequential, ..profile }
 }

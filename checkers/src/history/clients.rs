@@ -14,6 +14,8 @@ pub(super) struct Clients {
 
 /// The column of [`super::Event::extra`] with the name.
 pub(super) const NAME: &str = "process-name";
+/// The column with the [session](super::Event::session) of an event, unless that is its process.
+pub(crate) const SESSION: &str = "process-session";
 
 /// The number of the first name in a file that also has numbers: far above those of clients, and exact as a float.
 const FIRST_NAME_AMONG_NUMBERS: u64 = 9_000_000_000_000_000;

@@ -35,6 +35,7 @@ mod written_values;
 
 pub(crate) use by_key::by_key;
 pub use calls::Call;
+pub(crate) use clients::SESSION;
 pub use format::{Format, Reader};
 pub use numbers::json as parse_json;
 pub use operation::{HistoryError, Operation, Outcome};
@@ -140,6 +141,13 @@ impl Event {
     #[must_use]
     pub fn client_name(&self) -> Option<&str> {
         self.extra_field(clients::NAME)
+    }
+
+    /// Returns the process that stands for its client. A client of a [log] that has several calls pending at once needs
+    /// several processes, and these share one session. Within a session, an operation precedes those that are called
+    /// after it has returned.
+    pub(crate) fn session(&self) -> Process {
+        self.extra_field(SESSION).and_then(|first| first.parse().ok()).map_or(self.process, Process::Client)
     }
 
     /// Returns true if it is marked as one of the final reads, which decide about systems that only converge.

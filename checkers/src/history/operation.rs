@@ -45,6 +45,11 @@ impl<'h> Operation<'h> {
         self.invoke.process
     }
 
+    /// Returns the [session](Event::session) that called it.
+    pub(crate) fn session(&self) -> Process {
+        self.invoke.session()
+    }
+
     /// Returns the operation's name.
     #[must_use]
     pub fn f(&self) -> &'h str {

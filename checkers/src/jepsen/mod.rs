@@ -62,7 +62,7 @@ const ALL: &[WorkloadEntry] = &[
     WorkloadEntry {
         name: "eventual-set",
         title: "eventual set",
-        profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both) },
+        profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both).reading_sessions() },
         check: Method::Whole(eventual_set::judge),
     },
     entry("kafka", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::Jepsen)),

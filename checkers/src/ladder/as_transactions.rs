@@ -6,8 +6,8 @@
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
-use super::record::RegisterRecord;
-use crate::history::{Event, History, Kind, Process};
+use super::record::{CallEvent, RegisterRecord};
+use crate::history::{Event, History, Kind};
 use crate::judgement::judge_all;
 use crate::linearizability::Limits;
 use crate::transactions::{self, Isolation, Promise};
@@ -23,14 +23,19 @@ pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option
     };
 
     let mut history = History::default();
-    let mut ended = vec![false; record.sessions];
-    for (place, call) in record.calls.iter().enumerate() {
+    let mut invoked = FxHashMap::default();
+    for (_, moment) in record.moments() {
+        let (CallEvent::Call(place) | CallEvent::Return(place)) = moment;
+        if let Some(invoke) = invoked.remove(&place) {
+            history.events.push(Event { index: 2 * place as u64 + 1, kind: Kind::Ok, ..invoke });
+            continue;
+        }
+
+        // A transaction of unknown outcome has no known reads.
+        let call = &record.calls[place];
         let read = call.access.observes();
         let written = call.access.produces();
-
-        // A transaction of unknown outcome has no known reads, and is the last of its session.
-        let follows_unknown = std::mem::replace(&mut ended[call.session], !call.happened);
-        if follows_unknown || !call.happened && read.is_some() || written == Some(record.initial) {
+        if !call.happened && read.is_some() || written == Some(record.initial) {
             return None;
         }
 
@@ -38,10 +43,22 @@ pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option
             .into_iter()
             .filter_map(|(f, datum)| Some(json!([f, call.key, value(datum?)])));
         let index = 2 * place as u64;
-        let process = Process::Client(call.session as u64);
-        let invoke = Event { index, process, f: "txn".to_owned(), value: steps.collect(), ..Event::empty() };
-        let kind = if call.happened { Kind::Ok } else { Kind::Info };
-        history.events.extend([invoke.clone(), Event { index: index + 1, kind, ..invoke }]);
+        let Event { process, extra, .. } = call.operation.invoke;
+        let invoke = Event {
+            index,
+            process: *process,
+            f: "txn".to_owned(),
+            value: steps.collect(),
+            extra: extra.clone(),
+            ..Event::empty()
+        };
+
+        history.events.push(invoke.clone());
+        if call.happened {
+            invoked.insert(place, invoke);
+        } else {
+            history.events.push(Event { index: index + 1, kind: Kind::Info, ..invoke });
+        }
     }
 
     let promise = Promise { level: Isolation::StrongSessionSerializable, ..Promise::RW_REGISTER };
@@ -65,6 +82,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+    use crate::history::Process;
     use crate::ladder::sequential::search;
     use crate::models::RegisterRules;
 

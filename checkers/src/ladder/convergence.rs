@@ -113,6 +113,6 @@ fn last_reads(record: &RegisterRecord<'_>, reads: &[usize]) -> Vec<usize> {
 }
 
 fn site<'h>(call: &RegisterCall<'h>) -> ReadSite<'h> {
-    let process = ReadSite::Process(call.operation.process());
+    let process = ReadSite::Process(call.operation.session());
     call.operation.node().map_or(process, ReadSite::Node)
 }

@@ -158,7 +158,7 @@ impl Guarantee {
         let first = record.describe(before);
         let then = record.describe_effect(after);
         let other = record.calls[after].operation.process();
-        match other == record.calls[before].operation.process() {
+        match record.calls[before].session == record.calls[after].session {
             true => format!("{first}, and then {then}"),
             false => format!("{first}, and then the same user as process {other} {then}"),
         }
@@ -356,7 +356,7 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
         calls.filter(|(_, call)| call.happened).find_map(|(at, call)| {
             let ReadOrigin::Write(write) = self.sources[at] else { return None };
             let written = &self.record.calls[write];
-            let before = call.session == written.session && call.ret() < Some(written.operation.call);
+            let before = call.session == written.session && call.precedes(written);
             (write == at || before).then(|| {
                 let reason = match write == at {
                     true => format!("{}, which it wrote itself", self.record.describe(at)),
@@ -467,9 +467,7 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
     }
 
     fn second(&self, before: usize, after: usize) -> String {
-        let one = &self.record.calls[before].operation;
-        let other = &self.record.calls[after].operation;
-        match one.process() == other.process() {
+        match self.record.calls[before].session == self.record.calls[after].session {
             true => self.record.describe_effect(after),
             false => self.record.describe(after),
         }

@@ -41,7 +41,7 @@ pub(super) struct RegisterCall<'h> {
     pub(super) access: RegisterAccess,
     /// The number of its key.
     pub(super) key: usize,
-    /// The number of its process.
+    /// The number of its session.
     pub(super) session: usize,
     /// The number of its user.
     pub(super) user: usize,
@@ -54,6 +54,11 @@ impl RegisterCall<'_> {
     /// Returns the position of its return, if it has one.
     pub(super) fn ret(&self) -> Option<usize> {
         self.operation.ret.filter(|_| self.happened)
+    }
+
+    /// Returns true if it returned before the other was called.
+    pub(super) fn precedes(&self, other: &RegisterCall<'_>) -> bool {
+        self.ret().is_some_and(|ret| ret < other.operation.call)
     }
 }
 
@@ -112,12 +117,12 @@ impl<'h> RegisterRecord<'h> {
             });
 
             let next = sessions.len();
-            let session = *sessions.entry(operation.process()).or_insert(next);
+            let session = *sessions.entry(operation.session()).or_insert(next);
             let named = operation.invoke.extra_field("user");
             record.has_users |= named.is_some();
 
             let next = users.len();
-            let user = named.map_or(User::Process(operation.process()), User::Named);
+            let user = named.map_or(User::Process(operation.session()), User::Named);
             let user = *users.entry(user).or_insert(next);
             let version = operation.completion.filter(|_| happened).and_then(|completion| completion.version);
             record.versioned |= version.is_some();

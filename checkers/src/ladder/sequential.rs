@@ -1,7 +1,9 @@
 //! Searches for a sequential order.
 //!
-//! A configuration consists of the progress of each session, the updates of unknown outcome that were used, and the
-//! values of the registers. The search is depth first and visits each configuration once. Legal reads are taken at
+//! The calls of a session form one *chain*, or several if they overlap. A configuration consists of the progress of
+//! each chain, the updates of unknown outcome that were used, and the values of the registers.
+//!
+//! The search is depth first and visits each configuration once. Legal reads are taken at
 //! once: in any legal order that continues from a configuration, such a read can be moved to the front without changing
 //! a state. An update of unknown outcome is used only if its value is observed: otherwise leaving it out of a legal
 //! order changes no observation, even if that also changes states that are never observed.
@@ -13,9 +15,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Instant;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
 
-use super::record::{RegisterAccess, RegisterRecord};
+use super::record::RegisterRecord;
 use crate::linearizability::Limits;
 use crate::models::Datum;
 use crate::verdict::Verdict;
@@ -138,23 +141,18 @@ enum SequentialResult {
     GaveUp,
 }
 
-/// An update that may have happened.
-struct UncertainUpdate {
-    call: usize,
-    session: usize,
-    /// Progress that its session must have made.
-    after: u32,
-}
-
 struct SequentialSearch<'r, 'h> {
     record: &'r RegisterRecord<'h>,
-    /// The operations of each session that happened.
-    sessions: Vec<Vec<usize>>,
-    uncertain: Vec<UncertainUpdate>,
+    /// The operations that happened. In a chain, each returned before the next was called.
+    chains: Vec<Vec<usize>>,
+    /// The chains of each session.
+    of_session: Vec<SmallVec<[usize; 1]>>,
+    /// The updates that may have happened.
+    uncertain: Vec<usize>,
 }
 
 struct SequentialState {
-    /// Number of operations that each session has done.
+    /// Number of operations of each chain that are done.
     reached: Box<[u32]>,
     /// True for each uncertain update that was used.
     used: Box<[bool]>,
@@ -168,7 +166,7 @@ struct SequentialState {
 
 #[derive(Clone, Copy, Hash)]
 enum StateChange {
-    /// The progress of a session.
+    /// The progress of a chain.
     Reached(usize, u32),
     /// An uncertain update that had not been used.
     Used(usize),
@@ -189,10 +187,10 @@ impl StateChange {
 }
 
 impl SequentialState {
-    fn advance(&mut self, session: usize) {
-        let reached = self.reached[session];
-        self.reached[session] += 1;
-        self.changed(StateChange::Reached(session, reached), StateChange::Reached(session, reached + 1));
+    fn advance(&mut self, chain: usize) {
+        let reached = self.reached[chain];
+        self.reached[chain] += 1;
+        self.changed(StateChange::Reached(chain, reached), StateChange::Reached(chain, reached + 1));
     }
 
     fn take(&mut self, number: usize) {
@@ -216,9 +214,9 @@ impl SequentialState {
         for change in self.changes.split_off(changes).into_iter().rev() {
             self.hash ^= change.digest();
             match change {
-                StateChange::Reached(session, reached) => {
-                    self.hash ^= StateChange::Reached(session, self.reached[session]).digest();
-                    self.reached[session] = reached;
+                StateChange::Reached(chain, reached) => {
+                    self.hash ^= StateChange::Reached(chain, self.reached[chain]).digest();
+                    self.reached[chain] = reached;
                 }
                 StateChange::Used(number) => self.used[number] = false,
                 StateChange::Held(key, held) => {
@@ -232,40 +230,46 @@ impl SequentialState {
 
 #[derive(Clone, Copy)]
 enum NextCall {
-    Session(usize),
+    Chain(usize),
     UncertainUpdate(usize),
 }
 
 impl<'r, 'h> SequentialSearch<'r, 'h> {
     fn new(record: &'r RegisterRecord<'h>, calls: &[usize]) -> Self {
-        let mut numbers: FxHashMap<usize, usize> = FxHashMap::default();
-        let mut sessions: Vec<Vec<usize>> = Vec::new();
+        let mut chains: Vec<Vec<usize>> = Vec::new();
+        let mut of_session = vec![SmallVec::<[usize; 1]>::new(); record.sessions];
         let mut uncertain = Vec::new();
         let observed: FxHashSet<(usize, Datum)> =
             calls.iter().filter_map(|&at| Some((record.calls[at].key, record.calls[at].access.observes()?))).collect();
 
         for &at in calls {
             let call = &record.calls[at];
-            let session = *numbers.entry(call.session).or_insert_with(|| {
-                sessions.push(Vec::new());
-                sessions.len() - 1
-            });
 
             // An update of unknown outcome matters only if some call observes its value.
-            if call.happened {
-                sessions[session].push(at);
-            } else if call.access.produces().is_some_and(|value| observed.contains(&(call.key, value))) {
-                let after = u32::try_from(sessions[session].len()).expect("a history has fewer than 2^32 operations");
-                uncertain.push(UncertainUpdate { call: at, session, after });
+            if !call.happened {
+                let is_observed = call.access.produces().is_some_and(|value| observed.contains(&(call.key, value)));
+                uncertain.extend(is_observed.then_some(at));
+                continue;
+            }
+
+            let own = &mut of_session[call.session];
+            let is_free =
+                |chain: &&usize| chains[**chain].last().is_some_and(|last| record.calls[*last].precedes(call));
+            match own.iter().find(is_free) {
+                Some(&chain) => chains[chain].push(at),
+                None => {
+                    own.push(chains.len());
+                    chains.push(vec![at]);
+                }
             }
         }
 
-        SequentialSearch { record, sessions, uncertain }
+        SequentialSearch { record, chains, of_session, uncertain }
     }
 
     fn run(&self, bounds: &mut SearchBounds) -> SequentialResult {
         let mut state = SequentialState {
-            reached: vec![0; self.sessions.len()].into(),
+            reached: vec![0; self.chains.len()].into(),
             used: vec![false; self.uncertain.len()].into(),
             holds: vec![self.record.initial; self.record.keys.len()].into(),
             hash: 0,
@@ -311,56 +315,56 @@ impl<'r, 'h> SequentialSearch<'r, 'h> {
     }
 
     fn is_done(&self, configuration: &SequentialState) -> bool {
-        self.sessions.iter().zip(&configuration.reached).all(|(session, reached)| session.len() == *reached as usize)
+        self.chains.iter().zip(&configuration.reached).all(|(chain, reached)| chain.len() == *reached as usize)
     }
 
-    fn next(&self, configuration: &SequentialState, session: usize) -> Option<usize> {
-        self.sessions[session].get(configuration.reached[session] as usize).copied()
+    fn next(&self, configuration: &SequentialState, chain: usize) -> Option<usize> {
+        self.chains[chain].get(configuration.reached[chain] as usize).copied()
+    }
+
+    /// Returns true if a call finds the value that it observed, and all that precede it in its session are done.
+    fn can_take(&self, configuration: &SequentialState, at: usize) -> bool {
+        let call = &self.record.calls[at];
+        let mut left = self.of_session[call.session].iter().filter_map(|&chain| self.next(configuration, chain));
+
+        call.access.observes().is_none_or(|value| configuration.holds[call.key] == value)
+            && !left.any(|other| self.record.calls[other].precedes(call))
     }
 
     /// Takes every read that is legal.
     fn take_reads(&self, configuration: &mut SequentialState) {
-        for session in 0..self.sessions.len() {
-            while let Some(at) = self.next(configuration, session) {
-                let call = &self.record.calls[at];
-                match call.access {
-                    RegisterAccess::Read(value) if configuration.holds[call.key] == value => {
-                        configuration.advance(session)
-                    }
-                    _ => break,
-                }
+        let has_read = |configuration: &SequentialState, chain: usize| {
+            let next = self.next(configuration, chain);
+            next.is_some_and(|at| self.record.calls[at].access.produces().is_none() && self.can_take(configuration, at))
+        };
+
+        for chains in &self.of_session {
+            while let Some(&chain) = chains.iter().find(|&&chain| has_read(configuration, chain)) {
+                configuration.advance(chain);
             }
         }
     }
 
     fn choices(&self, configuration: &SequentialState) -> Vec<NextCall> {
-        let legal = |at: usize| {
-            let call = &self.record.calls[at];
-            call.access.observes().is_none_or(|value| configuration.holds[call.key] == value)
-        };
+        let can_take = |at: usize| self.can_take(configuration, at);
+        let chains = (0..self.chains.len()).filter(|&chain| self.next(configuration, chain).is_some_and(can_take));
+        let uncertain =
+            (0..self.uncertain.len()).filter(|&number| !configuration.used[number] && can_take(self.uncertain[number]));
 
-        let sessions = (0..self.sessions.len()).filter(|&session| self.next(configuration, session).is_some_and(legal));
-        let uncertain = self.uncertain.iter().enumerate().filter(|(number, uncertain)| {
-            !configuration.used[*number]
-                && configuration.reached[uncertain.session] >= uncertain.after
-                && legal(uncertain.call)
-        });
-
-        let uncertain = uncertain.map(|(number, _)| NextCall::UncertainUpdate(number));
         // The last is tried first: operations that certainly happened.
-        uncertain.chain(sessions.map(NextCall::Session)).collect()
+        uncertain.map(NextCall::UncertainUpdate).chain(chains.map(NextCall::Chain)).collect()
     }
 
     fn take(&self, configuration: &mut SequentialState, choice: NextCall) {
         let at = match choice {
-            NextCall::Session(session) => {
-                let at = self.sessions[session][configuration.reached[session] as usize];
-                configuration.advance(session);
+            NextCall::Chain(chain) => {
+                let at = self.chains[chain][configuration.reached[chain] as usize];
+                configuration.advance(chain);
                 at
             }
             NextCall::UncertainUpdate(number) => {
                 configuration.take(number);
-                self.uncertain[number].call
+                self.uncertain[number]
             }
         };
 

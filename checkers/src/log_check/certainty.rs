@@ -25,9 +25,8 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
 
     let is_certain = |first: OpId, second: OpId| {
         let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
-        let matters = profile.order != OrderUse::Clients || log.op(first).client == log.op(second).client;
         !is_claimed
-            || !matters
+            || !trial.uses_order_of(first, second)
             || order.relation(first, second).is_some()
             || are_independent(trial, first, second)
             || order.precedes(first, second)
@@ -53,7 +52,7 @@ pub(super) fn doubt(verdict: &Verdict) -> String {
     doubt_because("it rests on an order that the times do not prove", verdict)
 }
 
-/// Returns that reason if the order had to split a client.
+/// Returns that reason if a client's calls had to be put one after another.
 pub(super) fn doubt_of_clients(verdict: &Verdict, log: &OperationLog) -> String {
     let example = log.overlapping_calls().map(|calls| format!(" (such as {calls})")).unwrap_or_default();
     let cause = format!("a client has several calls pending at once{example}, and this model needs one at a time");

@@ -10,7 +10,7 @@ use super::clocks::Times;
 use super::outcome::Outcome;
 use super::trial::{MAX_TINY, Trial};
 use crate::checker::Checker;
-use crate::gate::{Criterion, OrderUse};
+use crate::gate::Criterion;
 use crate::graph::{Bounds, HappenedBefore};
 use crate::history::log::Timeline;
 use crate::judgement::Decider;
@@ -22,29 +22,13 @@ impl Trial<'_> {
         matches!(self.criterion.checker(), Some(Checker::Ladder | Checker::Level(Level::Sequential)))
     }
 
-    /// Returns true for a level that goes only by the order of each client. Linearizability implies it, and it still
-    /// holds if a client's calls are taken for those of several clients.
-    pub(super) fn is_level_of_clients(&self) -> bool {
-        matches!(self.criterion.checker(), Some(Checker::Level(_)))
-            && self.criterion.profile().order == OrderUse::Clients
-    }
-
     /// Returns `valid`, or none if that is not shown in this way.
     pub(super) fn as_if_linearizable(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let is_blurred = order.skew > 0 || self.log.margin() > 0 && order.has_edges();
         if !is_blurred || self.log.operation_count() <= MAX_TINY {
             return None;
         }
-        self.by_linearization(order, bounds)
-    }
 
-    /// Does the same, once other ways have failed, for any level that is about the order of each client.
-    pub(super) fn as_implied_level(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        let was_tried = self.searches_sequential_order() && self.log.operation_count() > MAX_TINY;
-        (self.is_level_of_clients() && order.skew > 0 && !was_tried).then(|| self.by_linearization(order, bounds))?
-    }
-
-    fn by_linearization(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
         let trial = Trial { criterion, verifies: false, ..*self };
         let times = Times::new(self.log, order);

@@ -22,6 +22,8 @@ pub(super) struct Outcome {
     pub(super) judgement: Judgement,
     pub(super) name: Option<AnomalyName>,
     pub(super) evidence: Evidence,
+    /// The operations of a violation that was withdrawn, since it showed only with a client's calls one after another.
+    pub(super) withdrawn: Vec<OpId>,
     pub(super) proof: Option<Result<Proof, String>>,
     pub(super) lacks_values: bool,
     /// The offsets of the clocks under which it is valid, if it rests on those.
@@ -38,6 +40,7 @@ impl Outcome {
             judgement,
             name: None,
             evidence: Evidence::default(),
+            withdrawn: Vec::new(),
             proof: None,
             lacks_values: false,
             offsets: None,
@@ -48,6 +51,10 @@ impl Outcome {
 
     pub(super) fn is_valid(&self) -> bool {
         self.judgement.verdict == Verdict::Valid
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        !self.withdrawn.is_empty()
     }
 
     pub(super) fn is_invalid(&self) -> bool {

@@ -7,7 +7,7 @@ use super::outcome::{Evidence, Outcome};
 use super::{certainty, unknown, wording};
 use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
 use crate::graph::{Bounds, HappenedBefore, OpId};
-use crate::history::log::{LogError, OperationLog, Timeline};
+use crate::history::log::{LogError, OperationLog, Timeline, WithSessions};
 use crate::history::{Event, History, Tape};
 use crate::judgement::{Judgement, Linearization};
 use crate::verify::Proof;
@@ -58,19 +58,8 @@ impl Trial<'_> {
             ));
         }
 
-        let outcome = self.criterion.checking(|| self.or_by_each_clock(self.on_order(&order, bounds), bounds));
+        let outcome = self.criterion.checking(|| self.on_order(&order, bounds));
         Outcome { is_searched: true, ..outcome }
-    }
-
-    /// Replaces an outcome by a violation that the calls of a client on one clock prove. A call that seems to overlap
-    /// one on another clock loses its order with all others, which may have hidden that.
-    fn or_by_each_clock(&self, outcome: Outcome, bounds: Bounds) -> Outcome {
-        if outcome.is_invalid() || !self.is_level_of_clients() || !self.log.has_roaming_client() {
-            return outcome;
-        }
-
-        let apart = self.on_timeline(&Timeline::apart_by_clocks(self.log), bounds.share(0.5));
-        if apart.is_invalid() { apart } else { outcome }
     }
 
     pub(super) fn on_order(&self, order: &HappenedBefore, bounds: Bounds) -> Outcome {
@@ -111,11 +100,10 @@ impl Trial<'_> {
         let share = if prepared.is_some() { 1.0 / 3.0 } else { 0.75 };
         let began = Instant::now();
         let tight = self.tight(order);
-        let is_faithful = ignores_clients || !tight.splits_clients();
         let upper = self.on_timeline(&tight, bounds.share(share));
 
-        let is_exact = order.skew == 0 && !order.has_edges() && is_faithful;
-        if is_exact || upper.is_valid() && (is_faithful || prepared.is_none()) {
+        let is_exact = order.skew == 0 && !order.has_edges() && !upper.is_withdrawn();
+        if is_exact || upper.is_valid() {
             return upper;
         }
 
@@ -127,12 +115,7 @@ impl Trial<'_> {
         }
 
         let Some(mut prepared) = prepared else {
-            return match upper.is_invalid() && !is_faithful {
-                true => self
-                    .with_solved_clocks(order, bounds)
-                    .unwrap_or_else(|| self.undecided(certainty::doubt_of_clients(&upper.judgement.verdict, self.log))),
-                false => self.if_certain(upper, &tight, order, bounds),
-            };
+            return self.if_certain(upper, &tight, order, bounds);
         };
 
         let shortcuts = || {
@@ -176,25 +159,34 @@ impl Trial<'_> {
 
     /// Withdraws a violation that rests on an order which its timeline has made up, and tries other clocks instead.
     fn if_certain(&self, outcome: Outcome, timeline: &Timeline<'_>, order: &HappenedBefore, bounds: Bounds) -> Outcome {
+        if outcome.is_withdrawn() {
+            return self.with_solved_clocks(order, bounds).unwrap_or(outcome);
+        }
         if !outcome.is_invalid() || self.is_certain(&outcome, timeline, order) {
             return outcome;
         }
 
         let decided = self.by_proven_client_order(order, bounds.share(0.2));
-        let decided = decided.or_else(|| self.as_implied_level(order, bounds.share(0.4)));
         let decided = decided.or_else(|| self.with_solved_clocks(order, bounds));
         decided.unwrap_or_else(|| self.undecided(certainty::doubt(&outcome.judgement.verdict)))
     }
 
-    /// Looks for a violation between calls of a client that lie further apart than the skew. A checker reports only its
-    /// first violation, so one that is in doubt would hide those.
+    /// Looks for a violation between calls of a client that lie further apart than the skew, or that one clock has timed.
+    /// A checker reports only its first violation, so one that is in doubt would hide those.
     fn by_proven_client_order(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
-        if self.criterion.profile().order != OrderUse::Clients {
+        let profile = self.criterion.profile();
+        if profile.order != OrderUse::Clients || !profile.reads_sessions {
             return None;
         }
 
-        // A loose timeline claims only what the times prove.
-        Some(self.on_loose(order, bounds)).filter(Outcome::is_invalid)
+        let by_clocks = || self.on_timeline(&Timeline::apart_by_clocks(self.log), bounds);
+        let by_skew = Some(self.on_loose(order, bounds.share(0.5))).filter(Outcome::is_invalid);
+        by_skew.or_else(|| self.log.has_roaming_client().then(by_clocks).filter(Outcome::is_invalid))
+    }
+
+    /// Returns false for the operations of two clients, if the checker goes only by the order within each.
+    pub(super) fn uses_order_of(&self, one: OpId, other: OpId) -> bool {
+        self.log.op(one).client == self.log.op(other).client || self.criterion.profile().order != OrderUse::Clients
     }
 
     pub(super) fn is_certain(&self, outcome: &Outcome, timeline: &Timeline<'_>, order: &HappenedBefore) -> bool {
@@ -209,19 +201,39 @@ impl Trial<'_> {
         self.on_timeline(&Timeline::loose(self.log, self.log.ops(), order.skew), bounds)
     }
 
+    /// Runs the checker. No checker that goes by clients gets the calls of one client as those of unrelated processes,
+    /// since those would lose their order.
     pub(super) fn on_timeline(&self, timeline: &Timeline<'_>, bounds: Bounds) -> Outcome {
-        let named = self.criterion.needs_client_names().then(|| timeline.named());
-        let tape = named.as_ref().map_or(timeline as &dyn Tape, |named| named);
+        let profile = self.criterion.profile();
+        if self.criterion.needs_client_names() {
+            self.on_tape(&timeline.named(), timeline, bounds)
+        } else if timeline.splits_clients() && profile.reads_sessions {
+            self.on_tape(&WithSessions(timeline), timeline, bounds)
+        } else if timeline.splits_clients() && profile.uses_clients() {
+            self.on_calls_in_turn(timeline, bounds)
+        } else {
+            self.on_tape(timeline, timeline, bounds)
+        }
+    }
 
+    /// Lets each client make one call at a time. A violation may then rest on an order that it has not had.
+    fn on_calls_in_turn(&self, timeline: &Timeline<'_>, bounds: Bounds) -> Outcome {
+        let in_turn = timeline.in_turn();
+        let outcome = self.on_tape(&in_turn, &in_turn, bounds);
+        if !outcome.is_invalid() || !timeline.has_overlapping_calls() {
+            return outcome;
+        }
+
+        let doubt = certainty::doubt_of_clients(&outcome.judgement.verdict, self.log);
+        Outcome { withdrawn: outcome.evidence.shown, ..self.undecided(doubt) }
+    }
+
+    /// Runs the checker on a tape of the events of a timeline.
+    fn on_tape(&self, tape: &dyn Tape, timeline: &Timeline<'_>, bounds: Bounds) -> Outcome {
         let pass = Pass::whole(self.criterion.clone(), tape, self.assumptions, &bounds.remaining());
         let lacks_values = pass.lacks_values();
         let mut judgement = pass.judgement;
         let proof = self.verify(timeline, &judgement);
-
-        if timeline.splits_clients() && self.criterion.profile().order == OrderUse::Clients {
-            let note = "calls that a client had pending at once, as after a timeout, were taken for those of different clients";
-            judgement.notes.push(note.to_owned());
-        }
 
         let ops_at = |order: &Linearization| order.order.iter().filter_map(|at| timeline.op_at(*at)).collect();
         let orders = judgement.orders.iter().map(ops_at).collect();

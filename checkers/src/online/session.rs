@@ -34,8 +34,14 @@ impl Monitor for SessionMonitors {
         let step = SessionStep::of(operation)?;
         self.has_versions |= step.has_version();
         let session = self.sessions.entry(operation.process()).or_default();
-        let violation = session.take(operation.key().map(Box::from), step, ShownOperation::of(operation))?;
-        Some(violation.witness(ShownOperation::operation))
+        let key = operation.key().map(Box::from);
+        let shown = ShownOperation::of(operation);
+        if let Some(violation) = session.check(&key, step, &shown) {
+            return Some(violation.witness(ShownOperation::operation));
+        }
+
+        session.remember(key, step, shown);
+        None
     }
 
     fn limitation(&self) -> Option<String> {

@@ -28,8 +28,9 @@ use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
-pub(super) const PROFILE: Profile =
-    Profile::of(&["create", "add-child", "remove-child", "touch", "exists"]).using(OrderUse::Durations);
+pub(super) const PROFILE: Profile = Profile::of(&["create", "add-child", "remove-child", "touch", "exists"])
+    .using(OrderUse::Durations)
+    .reading_sessions();
 
 /// The longest calm time for which a node may stay when it is due.
 const MAX_DELAY: Duration = Duration::from_secs(5);

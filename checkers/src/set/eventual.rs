@@ -68,7 +68,7 @@ fn first_missing<'h>(
         let reads = operations.iter().filter(|it| !is_addition(it.f()) && it.outcome() == Outcome::Ok);
         for read in reads.filter(|read| counts(read)) {
             // A client that does not record its node has mostly used the same one.
-            let node = read.node().ok_or(read.process());
+            let node = read.node().ok_or(read.session());
             let at_node = last.entry(node).or_insert(*read);
             if at_node.call < read.call {
                 *at_node = *read;
@@ -111,7 +111,7 @@ impl MissingElement<'_> {
 
         let is_alike = |read: &&Operation<'_>| {
             let is_read = !is_addition(read.f()) && read.outcome() == Outcome::Ok && read.call <= last.call;
-            is_read && read.key() == key && read.node().ok_or(read.process()) == last.node().ok_or(last.process())
+            is_read && read.key() == key && read.node().ok_or(read.session()) == last.node().ok_or(last.session())
         };
         let reads: Vec<_> = history.operations().iter().filter(is_alike).copied().collect();
         let read = missed_since(history.events(), &reads, element.known, |read| !shows(read, element.value));

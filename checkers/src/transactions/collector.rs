@@ -76,7 +76,7 @@ impl TxnCollector {
 
         // A transaction counts as indeterminate until its completion arrives.
         let txn = number(self.store.txns.len());
-        let process = self.store.process(event.process);
+        let process = self.store.process(event.session());
         let mut writes = self.spare.pop().unwrap_or_default();
         self.writes(txn, event, &mut writes)?;
 

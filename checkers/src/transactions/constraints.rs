@@ -12,8 +12,6 @@
 //! A subset of the transactions has fewer constraints than all of them, since a read without its writer adds none. So
 //! if no order explains the subset, none explains the history.
 
-use rustc_hash::FxHashMap;
-
 use super::anomaly::Scope;
 use super::facts::{Facts, INITIAL, ReadFrom};
 use super::isolation::{DataModel, Isolation};
@@ -172,38 +170,9 @@ impl Constraints {
 
     /// Adds process order or real-time order.
     fn add_client_order(&mut self, facts: &Facts, scope: Scope) {
-        let record = |txn: Txn| &facts.txns[txn as usize];
-        let mut last: FxHashMap<u32, Txn> = FxHashMap::default();
-        let returns = if scope == Scope::RealTime { sessions::by_return(&facts.txns) } else { Vec::new() };
-        let mut returned = 0;
-        let mut frontier = Vec::<Txn>::new();
-
-        for txn in 0..self.txns {
-            match scope {
-                Scope::Data => {}
-                Scope::Process => {
-                    if let Some(&before) = last.get(&record(txn).process) {
-                        self.add_edge(before, txn, EdgeReason::ClientOrder);
-                    }
-
-                    // An indeterminate transaction may take effect at any later time, so nothing follows it.
-                    if facts.committed(txn) {
-                        last.insert(record(txn).process, txn);
-                    }
-                }
-
-                // Edges from the frontier imply all others. It holds the completed transactions that no other
-                // completed one follows.
-                Scope::RealTime => {
-                    while let Some(&(_, next)) = returns.get(returned).filter(|(ret, _)| *ret < record(txn).call) {
-                        frontier.retain(|&before| record(before).ret > record(next).call);
-                        frontier.push(next);
-                        returned += 1;
-                    }
-
-                    frontier.iter().for_each(|&before| self.add_edge(before, txn, EdgeReason::ClientOrder));
-                }
-            }
+        if scope != Scope::Data {
+            let txns = (0..).zip(&facts.txns);
+            sessions::direct_pairs(txns, scope, |before, txn| self.add_edge(before, txn, EdgeReason::ClientOrder));
         }
     }
 

@@ -19,9 +19,10 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Inference;
-use super::anomaly::{Anomaly, Class};
+use super::anomaly::{Anomaly, Class, Scope};
 use super::components::components;
 use super::dependencies::{Dependency, DependencyEdge, DependencySet, Graph, GraphBuilder};
+use super::sessions;
 use super::text::value_text;
 use super::txn_store::{Code, Key, MicroAction, NEVER, Txn, TxnStore, number};
 use super::write_index::{DuplicateWrite, WriteIndex, WriteRef};
@@ -56,15 +57,6 @@ pub(super) struct VersionPair {
     pub(super) before: VersionId,
     pub(super) after: VersionId,
     pub(super) reason: VersionOrderReason,
-}
-
-/// The invocation or the completion of a transaction that accessed the key.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Moment {
-    position: u32,
-    /// Index of the access.
-    access: usize,
-    is_return: bool,
 }
 
 /// Versions of a key that a committed transaction read and wrote.
@@ -177,8 +169,10 @@ impl RegisterVersions {
         accesses.sort_unstable_by_key(|access| access.txn);
         match inference {
             Inference::Certain | Inference::Timestamps => {}
-            Inference::Sequential => self.infer_sequential(store, &accesses),
-            Inference::Linearizable => self.infer_linearizable(store, &accesses),
+            Inference::Sequential => self.follow_clients(store, &accesses, Scope::Process, VersionOrderReason::Process),
+            Inference::Linearizable => {
+                self.follow_clients(store, &accesses, Scope::RealTime, VersionOrderReason::RealTime)
+            }
         }
 
         // Of several reasons for one pair, sorting keeps the one that assumes least.
@@ -187,41 +181,19 @@ impl RegisterVersions {
         self.order.dedup_by_key(|pair| (pair.before, pair.after));
     }
 
-    /// Links each access to the previous one of its process.
-    fn infer_sequential(&mut self, store: &TxnStore, accesses: &[KeyAccess]) {
-        let mut last: FxHashMap<u32, &KeyAccess> = FxHashMap::default();
-        for access in accesses {
-            if let Some(before) = last.insert(store.txns[access.txn as usize].process, access) {
-                self.follow(before, access, VersionOrderReason::Process(before.txn, access.txn));
-            }
-        }
-    }
-
-    /// Links each invocation to the latest completed transactions: those not followed by another completed one.
-    fn infer_linearizable(&mut self, store: &TxnStore, accesses: &[KeyAccess]) {
-        let mut moments: Vec<Moment> = Vec::with_capacity(2 * accesses.len());
-        for (at, access) in accesses.iter().enumerate().filter(|(_, access)| access.end().is_some()) {
-            let txn = &store.txns[access.txn as usize];
-            moments.push(Moment { position: txn.call, access: at, is_return: false });
-            moments.push(Moment { position: txn.ret, access: at, is_return: true });
-        }
-        moments.sort_unstable();
-
-        let mut frontier: Vec<usize> = Vec::new();
-        for Moment { access: at, is_return, .. } in moments {
-            if is_return {
-                // This transaction now stands for all that completed before its invocation.
-                let call = store.txns[accesses[at].txn as usize].call;
-                frontier.retain(|&before| store.txns[accesses[before].txn as usize].ret > call);
-                frontier.push(at);
-            } else {
-                for &before in &frontier {
-                    let before = &accesses[before];
-                    let after = &accesses[at];
-                    self.follow(before, after, VersionOrderReason::RealTime(before.txn, after.txn));
-                }
-            }
-        }
+    /// Links each access that has encountered a version to those that directly precede it.
+    fn follow_clients(
+        &mut self,
+        store: &TxnStore,
+        accesses: &[KeyAccess],
+        scope: Scope,
+        reason: fn(Txn, Txn) -> VersionOrderReason,
+    ) {
+        let accesses = accesses.iter().filter(|access| access.end().is_some());
+        let with_records = accesses.map(|access| (access, &store.txns[access.txn as usize]));
+        sessions::direct_pairs(with_records, scope, |before, after| {
+            self.follow(before, after, reason(before.txn, after.txn))
+        });
     }
 
     /// Orders the last version of one access before the first version of another.

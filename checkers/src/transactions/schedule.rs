@@ -9,7 +9,8 @@
 
 use std::time::Instant;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
+use smallvec::SmallVec;
 
 use super::anomaly::Scope;
 use super::facts::{Facts, INITIAL};
@@ -46,13 +47,13 @@ struct Schedule<'f> {
     returns: Vec<Txn>,
     /// Index of each transaction in `returns`.
     places: Vec<u32>,
-    /// Without real-time order: the transactions of each process, the number of them that have run, and the process of
-    /// each transaction. Nothing follows an indeterminate transaction, so each of these is a process of its own.
-    processes: Vec<Vec<Txn>>,
+    /// Without real-time order: the transactions of each [chain](sessions::chains), the number of them that have run,
+    /// and the chain of each transaction.
+    chains: Vec<Vec<Txn>>,
     ran: Vec<u32>,
-    process: Vec<u32>,
-    /// Transaction that has to run before each one.
-    after: Vec<Txn>,
+    chain: Vec<u32>,
+    /// Without real-time order: the transactions that have to run before each one.
+    after: Vec<SmallVec<[Txn; 2]>>,
     has_begun: Vec<bool>,
     has_run: Vec<bool>,
     /// Writer of the current version of each key.
@@ -162,10 +163,10 @@ impl<'f> Schedule<'f> {
             returning: Links::new(returns.len()),
             returns,
             places,
-            processes: Vec::new(),
+            chains: Vec::new(),
             ran: Vec::new(),
-            process: vec![0; count],
-            after: vec![END; count],
+            chain: vec![0; count],
+            after: Vec::new(),
             has_begun: vec![false; count],
             has_run: vec![false; count],
             current: vec![INITIAL; facts.keys.len()],
@@ -180,34 +181,24 @@ impl<'f> Schedule<'f> {
 
         schedule.count_readers();
         if scope != Scope::RealTime {
-            schedule.find_processes();
+            schedule.find_chains();
         }
         schedule
     }
 
-    /// Groups the transactions by process. An indeterminate one follows its predecessor, but forms its own group.
-    fn find_processes(&mut self) {
-        let mut known: FxHashMap<u32, u32> = FxHashMap::default();
-        for (txn, record) in (0..).zip(&self.facts.txns) {
-            let process = known.get(&record.process).copied();
-            let last = process.and_then(|process| self.processes[process as usize].last().copied());
-            self.after[txn as usize] = last.unwrap_or(END);
+    /// Groups the transactions by process order.
+    fn find_chains(&mut self) {
+        let txns = &self.facts.txns;
+        self.after = vec![SmallVec::new(); txns.len()];
+        sessions::direct_pairs((0..).zip(txns), Scope::Process, |before, txn| self.after[txn as usize].push(before));
 
-            let has_committed = self.facts.committed(txn);
-            let process = process.filter(|_| has_committed).unwrap_or_else(|| {
-                self.processes.push(Vec::new());
-                number(self.processes.len() - 1)
-            });
-
-            if has_committed {
-                known.insert(record.process, process);
-            }
-
-            self.processes[process as usize].push(txn);
-            self.process[txn as usize] = process;
+        self.chain = sessions::chains(txns, Scope::Process);
+        for (txn, &chain) in (0..).zip(&self.chain) {
+            self.chains.resize(self.chains.len().max(chain as usize + 1), Vec::new());
+            self.chains[chain as usize].push(txn);
         }
 
-        self.ran = vec![0; self.processes.len()];
+        self.ran = vec![0; self.chains.len()];
     }
 
     /// Counts the readers of each version, and derives how urgent each transaction is.
@@ -250,14 +241,11 @@ impl<'f> Schedule<'f> {
             Scope::Data | Scope::Process => 0,
         };
 
-        // At most one of the two sources yields anything: in real time there are no processes, and otherwise the limit
+        // At most one of the two sources yields anything: in real time there are no chains, and otherwise the limit
         // is 0.
         let in_time = self.waiting.iter().take_while(move |&txn| self.facts.txns[txn as usize].call < limit);
-        let next = self.processes.iter().zip(&self.ran).filter_map(|(txns, &ran)| txns.get(ran as usize).copied());
-        let is_next = |txn: &Txn| {
-            let before = self.after[*txn as usize];
-            before == END || self.has_run[before as usize]
-        };
+        let next = self.chains.iter().zip(&self.ran).filter_map(|(txns, &ran)| txns.get(ran as usize).copied());
+        let is_next = |txn: &Txn| self.after[*txn as usize].iter().all(|before| self.has_run[*before as usize]);
         in_time.chain(next.filter(is_next))
     }
 
@@ -362,7 +350,7 @@ impl<'f> Schedule<'f> {
                 self.has_run[txn as usize] = true;
                 self.waiting.remove(txn);
 
-                if let Some(ran) = self.ran.get_mut(self.process[txn as usize] as usize) {
+                if let Some(ran) = self.ran.get_mut(self.chain[txn as usize] as usize) {
                     *ran += 1;
                 }
 
@@ -393,7 +381,7 @@ impl<'f> Schedule<'f> {
                 }
 
                 self.waiting.restore(txn);
-                if let Some(ran) = self.ran.get_mut(self.process[txn as usize] as usize) {
+                if let Some(ran) = self.ran.get_mut(self.chain[txn as usize] as usize) {
                     *ran -= 1;
                 }
 

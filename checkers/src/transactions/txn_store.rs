@@ -60,6 +60,7 @@ impl Codes {
 /// Process, events and outcome of a transaction.
 #[derive(Clone, Debug)]
 pub(super) struct TxnRecord {
+    /// The number of its [session](crate::history::Event::session), whose transactions may overlap.
     pub(super) process: u32,
     pub(super) call: Position,
     /// Position of the completion, whatever its outcome.

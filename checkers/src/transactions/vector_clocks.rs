@@ -1,14 +1,12 @@
 //! Vector clocks for indirect visibility: transactions that precede a transaction in the order of clients and, for
 //! causal consistency, all that was visible to those it sees.
 //!
-//! Sequential transactions form a *chain*: those of a process or, in real time, any that do not overlap. Each
+//! Sequential transactions form a *chain*: those of a session or, in real time, of all, that do not overlap. Each
 //! transaction sees a prefix of each chain, so one number per chain is enough. The time is the number of
 //! micro-operations times that of chains, as in AWDIT. Only a few chains are processed at a time, so that memory does
 //! not grow with their number.
 
 use std::time::Instant;
-
-use rustc_hash::FxHashMap;
 
 use super::anomaly::Scope;
 use super::components::components;
@@ -125,7 +123,7 @@ impl VectorClocks {
 
     /// Compares each read with the writers that its transaction sees in the chains from `first` on.
     fn reads_of(&self, facts: &Facts, reader: Txn, first: u32, row: &Row, implied: &mut Vec<ImpliedOrder>) {
-        // Under read atomic with sessions, a transaction sees only its own chain.
+        // Under read atomic with sessions, a transaction sees only the chains of its session.
         let mut visible = (first..).zip(row).filter(|(_, seen)| **seen > 0).map(|(chain, _)| chain);
         let Some(lowest) = visible.next() else { return };
         let highest = visible.last().unwrap_or(lowest);
@@ -181,37 +179,14 @@ fn prefix_len(writers: &[ChainWriter], predicate: impl Fn(&ChainWriter) -> bool)
 /// Number of nodes processed between two looks at the clock.
 const CLOCK_INTERVAL: usize = 1 << 14;
 
-/// Assigns each transaction a chain and a place there; also returns the number of chains. Nothing follows an
-/// indeterminate transaction, so each of these has its own chain.
+/// Assigns each transaction a chain and a place there; also returns the number of chains.
 fn chains(facts: &Facts, scope: Scope) -> (Vec<ChainPlace>, u32) {
-    let mut places: Vec<ChainPlace> = Vec::with_capacity(facts.txns.len());
     let mut lengths: Vec<u32> = Vec::new();
-    let mut of_process: FxHashMap<u32, u32> = FxHashMap::default();
-    let returns = if scope == Scope::RealTime { sessions::by_return(&facts.txns) } else { Vec::new() };
-    let mut returned = 0;
-    let mut free = Vec::new();
-
-    for (txn, record) in (0..).zip(&facts.txns) {
-        // In real time, a chain can be continued as soon as its last transaction has completed.
-        while let Some(&(_, before)) = returns.get(returned).filter(|(ret, _)| *ret < record.call) {
-            free.push(places[before as usize].chain);
-            returned += 1;
-        }
-
-        let mut new_chain = || {
-            lengths.push(0);
-            number(lengths.len() - 1)
-        };
-
-        let chain = match scope {
-            _ if !facts.committed(txn) => new_chain(),
-            Scope::RealTime => free.pop().unwrap_or_else(new_chain),
-            Scope::Data | Scope::Process => *of_process.entry(record.process).or_insert_with(new_chain),
-        };
-
+    let places = Vec::from_iter(sessions::chains(&facts.txns, scope).into_iter().map(|chain| {
+        lengths.resize(lengths.len().max(chain as usize + 1), 0);
         lengths[chain as usize] += 1;
-        places.push(ChainPlace { chain, place: lengths[chain as usize] });
-    }
+        ChainPlace { chain, place: lengths[chain as usize] }
+    }));
 
     (places, number(lengths.len()))
 }

@@ -15,10 +15,10 @@ use super::store::{NONE, Part, renumbered};
 use super::table::{self, Extent, LogFile};
 use super::totals::Totals;
 use super::units::UnitGuess;
-use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline, bodies};
+use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline, WithSessions, bodies};
 use crate::history::csv::Rows;
 use crate::history::independent::Independent;
-use crate::history::{Event, ReadError, rules, text};
+use crate::history::{Event, ReadError, Tape, rules, text};
 
 /// The reason why a log, or a part of it, cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -125,7 +125,8 @@ impl OperationLog {
     /// Returns its events in an order that keeps what happened before what.
     fn events(&self) -> Vec<Event> {
         let timeline = Timeline::tight(self, &self.happened_before(0));
-        timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0)).named().events
+        let timeline = timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0));
+        WithSessions(&timeline).pick(&Vec::from_iter(0..timeline.len())).unwrap_or_default()
     }
 
     fn join(

@@ -23,6 +23,15 @@ enum Moment {
     Nemesis(u32),
 }
 
+impl Moment {
+    fn op(self) -> Option<OpId> {
+        match self {
+            Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op) => Some(op),
+            Moment::Nemesis(_) => None,
+        }
+    }
+}
+
 /// Gives the start and the end of an operation by a common clock.
 pub(crate) type Correction<'c> = dyn Fn(OpId) -> [i64; 2] + 'c;
 
@@ -32,7 +41,9 @@ pub(crate) struct Timeline<'l> {
     moments: Vec<Moment>,
     /// The process of each operation that began while another one of its client was pending.
     extra_processes: FxHashMap<OpId, u64>,
-    /// The client of each of those processes.
+    /// The [session](Event::session) of each operation, unless that is its process.
+    sessions: FxHashMap<OpId, u64>,
+    /// The client of each of those processes and sessions.
     owners: FxHashMap<u64, u32>,
     /// The times that checkers get, unless they are those of the log.
     correction: Option<&'l Correction<'l>>,
@@ -104,28 +115,43 @@ impl<'l> Timeline<'l> {
         Timeline::of(log, ops.flat_map(|op| [Moment::Call(op), Moment::Return(op)]).collect())
     }
 
-    /// Returns the events with other processes for each clock of a client. A process then has only an order that one
-    /// clock proves, whatever the skew is.
+    /// Returns the events with a session for each clock of a client. A session then has only an order that one clock
+    /// proves, whatever the skew is.
     pub(crate) fn apart_by_clocks(log: &'l OperationLog) -> Timeline<'l> {
         let mut timeline = Timeline::loose(log, log.ops(), 0);
-        let mut idle: FxHashMap<(u32, u32), Vec<u64>> = FxHashMap::default();
-        let first_process = timeline.first_free_process();
-        let mut count = 0;
+        let mut of_clocks = FxHashMap::default();
+        let first_session = timeline.first_free_process();
 
-        for moment in &timeline.moments {
-            let (Moment::Call(id) | Moment::LateCall(id) | Moment::Return(id)) = *moment else { continue };
-            let op = log.op(id);
-            let own = idle.entry((op.client, op.clock)).or_default();
-
-            if *moment != Moment::Return(id) {
-                let process = own.pop().unwrap_or(first_process.wrapping_add(count));
-                count += u64::from(timeline.owners.insert(process, op.client).is_none());
-                timeline.extra_processes.insert(id, process);
-            } else if op.client != NONE && op.clock != NONE {
-                own.push(timeline.extra_processes[&id]);
-            }
+        for (id, op) in log.ops().map(|id| (id, log.op(id))).filter(|(_, op)| op.client != NONE) {
+            // An operation without a clock shares none with another.
+            let own = first_session.wrapping_add(u64::from(id));
+            let session = if op.clock == NONE { own } else { *of_clocks.entry((op.client, op.clock)).or_insert(own) };
+            timeline.sessions.insert(id, session);
+            timeline.owners.insert(session, op.client);
         }
         timeline
+    }
+
+    /// Returns the events with one process for each client: a pending call returns just before its client's next one.
+    /// That only adds order.
+    pub(crate) fn in_turn(&self) -> Timeline<'l> {
+        let mut pending: Vec<Option<OpId>> = vec![None; self.log.clients.len()];
+        let mut moments = Vec::with_capacity(self.moments.len());
+
+        for moment in &self.moments {
+            let own = moment.op().and_then(|op| pending.get_mut(self.log.op(op).client as usize));
+            match (*moment, own) {
+                (Moment::Call(op) | Moment::LateCall(op), Some(own)) => {
+                    moments.extend(own.replace(op).map(Moment::Return))
+                }
+                (Moment::Return(op), Some(own)) if *own == Some(op) => *own = None,
+                (Moment::Return(_), Some(_)) => continue,
+                _ => {}
+            }
+            moments.push(*moment);
+        }
+
+        Timeline { correction: self.correction, ..Timeline::of(self.log, moments) }
     }
 
     /// A process makes one call at a time, so a client with several pending calls gets further processes.
@@ -134,6 +160,7 @@ impl<'l> Timeline<'l> {
             log,
             moments: Vec::new(),
             extra_processes: FxHashMap::default(),
+            sessions: FxHashMap::default(),
             owners: FxHashMap::default(),
             correction: None,
         };
@@ -150,6 +177,7 @@ impl<'l> Timeline<'l> {
                         let process = idle.get_mut(&client).and_then(Vec::pop).unwrap_or(new);
                         timeline.owners.insert(process, client);
                         timeline.extra_processes.insert(op, process);
+                        timeline.sessions.extend(log.clients.get(client as usize).map(|client| (op, client.number)));
                     }
                 }
                 Moment::Return(op) => match timeline.extra_processes.get(&op) {
@@ -173,38 +201,35 @@ impl<'l> Timeline<'l> {
         History { events: self.pick(&Vec::from_iter(0..self.len())).unwrap_or_default() }
     }
 
-    /// Returns true if a client has several processes.
+    /// Returns true if a client has several processes or sessions.
     pub(crate) fn splits_clients(&self) -> bool {
-        self.owners.values().any(|client| *client != NONE)
+        !self.sessions.is_empty()
     }
 
-    /// Returns true if a client begins a call while it waits for an answer that another clock has timed.
-    pub(crate) fn overlaps_across_clocks(&self) -> bool {
-        let mut pending: FxHashMap<u32, Vec<OpId>> = FxHashMap::default();
-        for moment in &self.moments {
-            let (Moment::Call(id) | Moment::LateCall(id) | Moment::Return(id)) = *moment else { continue };
-            let op = self.log.op(id);
-            if op.client == NONE || op.outcome == Kind::Info {
-                continue;
-            }
+    /// Returns true if a client begins a call while it waits for an answer that it does get.
+    pub(crate) fn has_overlapping_calls(&self) -> bool {
+        let mut waits = vec![false; self.log.clients.len()];
+        self.moments.iter().any(|moment| {
+            let Some(op) = moment.op().map(|op| self.log.op(op)) else { return false };
+            let Some(waits) = waits.get_mut(op.client as usize) else { return false };
 
-            let own = pending.entry(op.client).or_default();
-            match moment {
-                Moment::Return(_) => own.retain(|other| *other != id),
-                // All that are pending have one clock, or this would have returned.
-                _ if own.first().is_some_and(|other| self.log.op(*other).clock != op.clock) => return true,
-                _ => own.push(id),
+            let is_call = !matches!(moment, Moment::Return(_));
+            let overlaps = is_call && *waits;
+            if op.outcome != Kind::Info {
+                *waits = is_call;
             }
-        }
-        false
+            overlaps
+        })
     }
 
     /// Returns the operation of the event at a position.
     pub(crate) fn op_at(&self, position: usize) -> Option<OpId> {
-        match *self.moments.get(position)? {
-            Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op) => Some(op),
-            Moment::Nemesis(_) => None,
-        }
+        self.moments.get(position)?.op()
+    }
+
+    /// Returns the session of the event at a position, unless that is its process.
+    pub(super) fn session_at(&self, position: usize) -> Option<u64> {
+        self.sessions.get(&self.op_at(position)?).copied()
     }
 
     /// Returns the positions of the calls and completions of some operations, which are in increasing order.

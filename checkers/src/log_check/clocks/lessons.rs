@@ -90,7 +90,7 @@ impl<'a> Lesson<'a> {
 
             // It does not help if a value is written later, unless the reader may have it from another write.
             let is_harmless = self.flow != Some(Flow::Of(Shape::Registers)) && self.feeds(first, second);
-            (matters(first, second) && !is_harmless).then_some(claim)
+            (matters(first, second) && !is_harmless && self.trial.uses_order_of(first.id, second.id)).then_some(claim)
         });
         claims.collect()
     }

@@ -220,16 +220,14 @@ impl Solver<'_> {
         let timeline = Timeline::corrected(trial.log, times.order, &correction);
 
         let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds);
-        let is_faithful = ignores_clients(trial) || !timeline.splits_clients();
-
-        // A call that overlaps another of its client loses its order with all of them. Offsets that bring that about
-        // would hide a violation instead of explaining it.
-        if outcome.is_valid() && (is_faithful || !trial.has_graph_search() && !timeline.overlaps_across_clocks()) {
+        if outcome.is_valid() {
             let outcome = if trial.verifies { trial.on_timeline(&timeline, self.bounds) } else { outcome };
             Err(Solution::Decided(Box::new(Outcome { offsets: Some(self.search.offsets.clone()), ..outcome })))
+        } else if outcome.is_withdrawn() {
+            Ok(outcome.withdrawn)
         } else if !outcome.is_invalid() {
             Err(Solution::None)
-        } else if is_faithful && !trial.has_graph_search() && trial.is_certain(&outcome, &timeline, times.order) {
+        } else if !trial.has_graph_search() && trial.is_certain(&outcome, &timeline, times.order) {
             Err(Solution::Decided(Box::new(outcome)))
         } else {
             Ok(outcome.evidence.shown)

@@ -45,7 +45,7 @@ pub(crate) struct TimestampStream {
     open: FxHashMap<Process, OpenTxn>,
     pub(super) transactions: usize,
     has_succeeded: bool,
-    /// Latest end of all transactions, and of each process if process order is required.
+    /// Latest end of all transactions, and of each session if process order is required.
     latest: Option<TxnEnd>,
     sessions: FxHashMap<Process, TxnEnd>,
     /// Reads that only later events can explain.
@@ -179,7 +179,7 @@ impl TimestampStream {
         // The order of clients determines which transaction this one has to follow.
         let after = match self.promise.level.order() {
             Scope::Data => None,
-            Scope::Process => self.sessions.get(&event.process).cloned(),
+            Scope::Process => self.sessions.get(&event.session()).cloned(),
             Scope::RealTime => self.latest.clone(),
         };
 
@@ -271,7 +271,7 @@ impl TimestampStream {
             self.store.commit(open.txn, by, at, snapshot.filter(|_| has_snapshots), writes)?;
         }
 
-        self.end(at, by);
+        self.end(at, by, event.session());
         let Some(reading) = reading else { return Ok(()) };
 
         for (key, found) in reads {
@@ -309,14 +309,14 @@ impl TimestampStream {
     }
 
     /// Records the end of a transaction: later invocations follow it.
-    fn end(&mut self, at: Time, by: &TxnRef) {
+    fn end(&mut self, at: Time, by: &TxnRef, session: Process) {
         let is_later = |known: Option<&TxnEnd>| known.is_none_or(|known| known.at < at);
         if is_later(self.latest.as_ref()) {
             self.latest = Some(TxnEnd { at, by: by.clone() });
         }
 
-        if self.promise.level.order() == Scope::Process && is_later(self.sessions.get(&by.process)) {
-            self.sessions.insert(by.process, TxnEnd { at, by: by.clone() });
+        if self.promise.level.order() == Scope::Process && is_later(self.sessions.get(&session)) {
+            self.sessions.insert(session, TxnEnd { at, by: by.clone() });
         }
     }
 

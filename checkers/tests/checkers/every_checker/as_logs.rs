@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::history::{Event, Format, History, Process};
+use grudge_checkers::history::{Event, Format, History, Kind, Process};
 use grudge_checkers::log_check;
 use grudge_testing::scaled;
 use rand::RngExt;
@@ -142,4 +142,39 @@ fn no_form_of_a_log_turns_a_verdict() {
         }
         "alike"
     });
+}
+
+/// Returns a sample as a log, in which a copy of each call begins just before it, and fails after this time.
+fn with_failed_copies(history: &History, duration: u64) -> String {
+    let mut rows = String::new();
+    for operation in history.operations().expect("samples are well formed") {
+        let call = operation.invoke;
+        let completion = operation.completion.expect("all calls complete");
+        let row = |kind: Kind, result: &Value, version: Option<i64>, [start, end]: [u64; 2]| {
+            let Event { process, f, key, value, .. } = call;
+            json!({
+                "process": process, "type": kind, "f": f, "key": key, "argument": value, "result": result,
+                "version": version, "start_ns": start, "end_ns": end,
+            })
+        };
+
+        let failed = row(Kind::Fail, &call.value, None, [call.time - 10, call.time - 10 + duration]);
+        let own = row(completion.kind, &completion.value, completion.version, [call.time, completion.time]);
+        rows += &format!("{failed}\n{own}\n");
+    }
+    rows
+}
+
+#[test]
+fn overlapping_calls_of_a_client_turn_no_verdict() {
+    for (checker, form) in Checker::all().flat_map(|checker| FORMS.map(|form| (checker, form))) {
+        let [apart, overlapping] = [1, 21].map(|duration| {
+            let log = with_failed_copies(&plain(checker, form), duration);
+            logs::judge(&[&log], &logs::request(Some(checker.name()), 0)).judged.judgement.verdict
+        });
+
+        let needs_turns = overlapping.reason().is_some_and(|reason| reason.contains("needs one at a time"));
+        let found = if needs_turns { "invalid" } else { overlapping.name() };
+        assert_eq!(found, apart.name(), "{} {form:?}: {overlapping}", checker.name());
+    }
 }

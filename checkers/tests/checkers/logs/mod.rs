@@ -2,6 +2,7 @@
 
 mod clocks;
 mod mappings;
+mod sessions;
 mod times;
 
 use grudge_checkers::history::{Format, Tape, csv};
@@ -354,30 +355,4 @@ fn missing_writes_are_pointed_out_at_a_weaker_level_too() {
 
     let rows = "a,ok,read,7,0,1\na,ok,read,8,2,3\na,ok,read,9,4,5\n";
     assert_says(&said(&judge(&[&format!("{HEADER}{rows}")], &request)), "unknown", "the logs seem to be incomplete");
-}
-
-#[test]
-fn no_skew_explains_a_violation_that_one_clock_has_timed() {
-    let file = "process,clock,type,f,value,start,end\n\
-                a,x,ok,write,1,0,10\na,x,ok,write,2,20,30\na,y,ok,read,2,40,50\na,x,ok,read,1,60,70\n";
-    for skew in [30, 500] {
-        assert_says(&said(&judge(&[file], &request(Some("sequential"), skew))), "invalid", "");
-    }
-}
-
-#[test]
-fn offsets_that_only_make_the_calls_of_a_client_overlap_prove_nothing() {
-    // Without versions, it takes both reads to contradict every order of the writes.
-    let file = "process,clock,type,f,value,start,end\n\
-                a,x,ok,write,1,0,10\na,x,ok,write,2,20,30\na,y,ok,read,2,40,50\na,x,ok,read,1,60,70\n";
-    assert_says(&said(&judge(&[file], &request(Some("read-your-writes"), 30))), "unknown", "");
-}
-
-#[test]
-fn a_call_that_overlaps_one_on_another_clock_keeps_its_order_on_its_own() {
-    let file = "process,clock,type,f,value,start,end\n\
-                a,x,ok,write,1,0,5\na,x,ok,write,2,15,20\na,y,ok,read,2,50,55\na,x,ok,read,1,52,57\n";
-    for skew in [0, 30] {
-        assert_says(&said(&judge(&[file], &request(Some("sequential"), skew))), "invalid", "");
-    }
 }

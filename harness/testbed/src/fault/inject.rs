@@ -88,7 +88,10 @@ impl Cluster {
         fault.check_backend(backend).map_err(FaultError::Inapplicable)?;
 
         let leaders = self.look_for_targets(fault).await;
-        let leader = choose_leader(&leaders, self.state.lock().await.faults().iter().map(|entry| &entry.hit), rng);
+        let leader = match leaders.is_empty() {
+            true => None,
+            false => choose_leader(&leaders, self.state.lock().await.faults().iter().map(|entry| &entry.hit), rng),
+        };
         let decided = Instant::now();
 
         let mut fault = fault.clone();
