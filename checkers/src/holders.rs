@@ -124,13 +124,13 @@ fn ownerships<'h>(operations: Vec<Operation<'h>>) -> Vec<Ownership<'h>> {
         if operation.f() == "acquire" {
             if operation.outcome() == Outcome::Ok {
                 let token = operation.completion.and_then(|completion| completion.value.as_i64());
-                newest.insert(operation.process(), ownerships.len());
+                newest.insert(operation.session(), ownerships.len());
                 ownerships.push(Ownership { acquisition: operation, token, uses: Vec::new() });
             }
             continue;
         }
 
-        let own = newest.get(&operation.process()).map(|place| &mut ownerships[*place]);
+        let own = newest.get(&operation.session()).map(|place| &mut ownerships[*place]);
         if let Some(ownership) = own.filter(|ownership| !ownership.is_over()) {
             ownership.uses.push(operation);
         }

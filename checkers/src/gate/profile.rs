@@ -18,9 +18,9 @@ pub(crate) struct Profile {
     pub(crate) observers: &'static [&'static str],
     pub(crate) assumptions: &'static [Assumption],
     pub(crate) order: OrderUse,
-    /// True if it goes by [sessions](crate::history::Event::session), and never by processes. Otherwise, if it uses the
-    /// order of clients, it needs one process for each.
-    pub(crate) reads_sessions: bool,
+    /// True if it keeps the order of a [session](crate::history::Event::session), and assumes none among its calls that
+    /// overlap. Other checkers that use the order of clients take those in the order in which they began.
+    pub(crate) allows_overlaps: bool,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
     /// False if it takes all operations for those of one object, whatever their keys.
@@ -108,7 +108,7 @@ impl Profile {
             observers: &[],
             assumptions: &[],
             order: OrderUse::RealTime,
-            reads_sessions: false,
+            allows_overlaps: false,
             needs_values: true,
             uses_keys: true,
             shows_all: false,
@@ -138,8 +138,8 @@ impl Profile {
         Profile { order, ..self }
     }
 
-    pub(crate) const fn reading_sessions(self) -> Profile {
-        Profile { reads_sessions: true, ..self }
+    pub(crate) const fn allowing_overlaps(self) -> Profile {
+        Profile { allows_overlaps: true, ..self }
     }
 
     pub(crate) const fn without_values(self) -> Profile {
@@ -230,7 +230,7 @@ impl Checker {
             Checker::Linearizable(model) => of_model(model),
             Checker::Set => Profile::OF_SETS,
             Checker::Lease => {
-                Profile::of(&["grant", "renew", "check", "revoke"]).using(OrderUse::Durations).reading_sessions()
+                Profile::of(&["grant", "renew", "check", "revoke"]).using(OrderUse::Durations).allowing_overlaps()
             }
             Checker::Holders => {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
@@ -238,7 +238,7 @@ impl Checker {
             }
             Checker::Session => Profile {
                 others: Others::AllHarmless,
-                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).reading_sessions().showing_all()
+                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).allowing_overlaps().showing_all()
             },
             Checker::Pairs => Profile::of(&["write", "read"]).observed_by(&["read"]).using(OrderUse::Nothing),
             Checker::Counter => Profile::OF_COUNTERS,
@@ -301,7 +301,7 @@ fn of_model(model: Named) -> Profile {
 fn of_level(order: OrderUse) -> Profile {
     let registers = Profile::of_registers(&["read", "write", "cas"]);
     let levels = registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS);
-    levels.using(order).reading_sessions().showing_all()
+    levels.using(order).allowing_overlaps().showing_all()
 }
 
 fn of_transactions(promise: Promise) -> Profile {
@@ -316,5 +316,5 @@ fn of_transactions(promise: Promise) -> Profile {
     let profile = Profile::of(&[]).on(ObjectKind::Transactional).using(order).assuming(assumptions).showing_all();
 
     // That inference goes by sessions at any level.
-    Profile { reads_sessions: profile.uses_clients() || promise.inference == Inference::Sequential, ..profile }
+    Profile { allows_overlaps: profile.uses_clients() || promise.inference == Inference::Sequential, ..profile }
 }

@@ -45,7 +45,7 @@ impl<'h> Operation<'h> {
         self.invoke.process
     }
 
-    /// Returns the [session](Event::session) that called it.
+    /// Returns the [session](Event::session) that called it. Checkers tell clients apart by this, and not by the process.
     pub(crate) fn session(&self) -> Process {
         self.invoke.session()
     }

@@ -23,7 +23,7 @@ pub(super) fn last_reads<'h>(finals: &[Operation<'h>]) -> LastReads<'h, Content<
     let mut logs: BTreeMap<(Process, Key<'h>), PolledLog<'h>> = BTreeMap::new();
 
     for operation in finals {
-        let process = operation.process();
+        let process = operation.session();
         if operation.f() == "assign" {
             assigned.insert(process, elements(&operation.invoke.value).iter().map(Key::of).collect());
         }

@@ -19,7 +19,7 @@ use crate::gate::{OrderUse, Profile};
 use crate::history::{Operation, Outcome};
 
 pub(super) const PROFILE: Profile =
-    Profile::of(&["transfer", "audit"]).passing_over(&["read", "read-local"]).using(OrderUse::Both).reading_sessions();
+    Profile::of(&["transfer", "audit"]).passing_over(&["read", "read-local"]).using(OrderUse::Both).allowing_overlaps();
 
 #[derive(Deserialize)]
 struct CommitRequest {

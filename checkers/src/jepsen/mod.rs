@@ -62,7 +62,7 @@ const ALL: &[WorkloadEntry] = &[
     WorkloadEntry {
         name: "eventual-set",
         title: "eventual set",
-        profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both).reading_sessions() },
+        profile: Profile { shows_all: false, ..Profile::OF_SETS.using(OrderUse::Both).allowing_overlaps() },
         check: Method::Whole(eventual_set::judge),
     },
     entry("kafka", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::Jepsen)),

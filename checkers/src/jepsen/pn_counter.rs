@@ -42,7 +42,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>], assumptions: &Assumptions)
     let last = last.filter(|read| !are_marked || read.operation.invoke.is_final());
 
     // Reads are in the order of their calls, so the map keeps the last of each process.
-    let last: BTreeMap<Process, &CounterCall<'_, 'h>> = last.map(|read| (read.operation.process(), read)).collect();
+    let last: BTreeMap<Process, &CounterCall<'_, 'h>> = last.map(|read| (read.operation.session(), read)).collect();
 
     let violation = last.values().find(|read| !possible.contains(read.amount)).map(|read| {
         let events = read.operation.events();

@@ -110,7 +110,7 @@ impl<M: Model> KeyHistory<M> {
         };
 
         let next = self.processes.len() as u32;
-        let process = if model.is_paired() { *self.processes.entry(operation.process()).or_insert(next) } else { 0 };
+        let process = if model.is_paired() { *self.processes.entry(operation.session()).or_insert(next) } else { 0 };
 
         // A call of unknown outcome may take effect at any later time, even after its completion was recorded.
         let end = if must { ret } else { NEVER };

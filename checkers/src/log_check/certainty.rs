@@ -52,7 +52,7 @@ pub(super) fn doubt(verdict: &Verdict) -> String {
     doubt_because("it rests on an order that the times do not prove", verdict)
 }
 
-/// Returns that reason if a client's calls had to be put one after another.
+/// Returns that reason if the checker has ordered calls of a client that overlap.
 pub(super) fn doubt_of_clients(verdict: &Verdict, log: &OperationLog) -> String {
     let example = log.overlapping_calls().map(|calls| format!(" (such as {calls})")).unwrap_or_default();
     let cause = format!("a client has several calls pending at once{example}, and this model needs one at a time");

@@ -22,7 +22,7 @@ pub(super) struct Outcome {
     pub(super) judgement: Judgement,
     pub(super) name: Option<AnomalyName>,
     pub(super) evidence: Evidence,
-    /// The operations of a violation that was withdrawn, since it showed only with a client's calls one after another.
+    /// The operations of a violation that was withdrawn, since it may rest on an order of calls that overlap.
     pub(super) withdrawn: Vec<OpId>,
     pub(super) proof: Option<Result<Proof, String>>,
     pub(super) lacks_values: bool,

@@ -175,7 +175,7 @@ impl Trial<'_> {
     /// A checker reports only its first violation, so one that is in doubt would hide those.
     fn by_proven_client_order(&self, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
         let profile = self.criterion.profile();
-        if profile.order != OrderUse::Clients || !profile.reads_sessions {
+        if profile.order != OrderUse::Clients || !profile.allows_overlaps {
             return None;
         }
 
@@ -201,29 +201,22 @@ impl Trial<'_> {
         self.on_timeline(&Timeline::loose(self.log, self.log.ops(), order.skew), bounds)
     }
 
-    /// Runs the checker. No checker that goes by clients gets the calls of one client as those of unrelated processes,
-    /// since those would lose their order.
+    /// Runs the checker, which learns the session of each call if it goes by clients.
     pub(super) fn on_timeline(&self, timeline: &Timeline<'_>, bounds: Bounds) -> Outcome {
         let profile = self.criterion.profile();
         if self.criterion.needs_client_names() {
-            self.on_tape(&timeline.named(), timeline, bounds)
-        } else if timeline.splits_clients() && profile.reads_sessions {
-            self.on_tape(&WithSessions(timeline), timeline, bounds)
-        } else if timeline.splits_clients() && profile.uses_clients() {
-            self.on_calls_in_turn(timeline, bounds)
-        } else {
-            self.on_tape(timeline, timeline, bounds)
+            return self.on_tape(&timeline.named(), timeline, bounds);
         }
-    }
+        if !timeline.splits_clients() || !profile.uses_clients() && !profile.allows_overlaps {
+            return self.on_tape(timeline, timeline, bounds);
+        }
 
-    /// Lets each client make one call at a time. A violation may then rest on an order that it has not had.
-    fn on_calls_in_turn(&self, timeline: &Timeline<'_>, bounds: Bounds) -> Outcome {
-        let in_turn = timeline.in_turn();
-        let outcome = self.on_tape(&in_turn, &in_turn, bounds);
-        if !outcome.is_invalid() || !timeline.has_overlapping_calls() {
+        let outcome = self.on_tape(&WithSessions(timeline), timeline, bounds);
+        if !outcome.is_invalid() || profile.allows_overlaps || !timeline.has_overlapping_calls() {
             return outcome;
         }
 
+        // The checker has taken overlapping calls in the order in which they began, which is only one possible order.
         let doubt = certainty::doubt_of_clients(&outcome.judgement.verdict, self.log);
         Outcome { withdrawn: outcome.evidence.shown, ..self.undecided(doubt) }
     }
@@ -233,7 +226,7 @@ impl Trial<'_> {
         let pass = Pass::whole(self.criterion.clone(), tape, self.assumptions, &bounds.remaining());
         let lacks_values = pass.lacks_values();
         let mut judgement = pass.judgement;
-        let proof = self.verify(timeline, &judgement);
+        let proof = self.verify(tape, &judgement);
 
         let ops_at = |order: &Linearization| order.order.iter().filter_map(|at| timeline.op_at(*at)).collect();
         let orders = judgement.orders.iter().map(ops_at).collect();

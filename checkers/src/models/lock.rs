@@ -83,7 +83,7 @@ impl Model for Lock {
     }
 
     fn read(&self, operation: &Operation<'_>, _: &mut Data) -> Result<Meaning<LockOp>, String> {
-        let process = operation.process();
+        let process = operation.session();
         let op = match (self, operation.f()) {
             (Lock::ReadWrite, "acquire-read") => LockOp::Acquire(process, Share::Read),
             (Lock::ReadWrite, "release-read") => LockOp::Release(process, Share::Read),

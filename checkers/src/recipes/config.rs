@@ -121,7 +121,7 @@ impl<'h> Subscribers<'h> {
             );
         }
 
-        if let Some(last) = self.last_versions.insert(read.process(), Sighting { version, read })
+        if let Some(last) = self.last_versions.insert(read.session(), Sighting { version, read })
             && last.version > version
         {
             return violation(

@@ -50,7 +50,7 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
         };
 
         for Reading { key, version, events } in readings {
-            let earlier = last.insert((operation.process(), key), LastReading { version, operation: *operation });
+            let earlier = last.insert((operation.session(), key), LastReading { version, operation: *operation });
             let Some((earlier, events)) = earlier.zip(events) else { continue };
 
             let anomaly = match version.checked_sub(earlier.version) {

@@ -112,7 +112,7 @@ fn read_providers<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<u64, Prov
                 longest = longest.max(own);
                 let limit = own.or(longest).unwrap_or(Duration::MAX);
 
-                of_process.entry(operation.process()).or_default().push(argument(operation)?);
+                of_process.entry(operation.session()).or_default().push(argument(operation)?);
                 let provider = Provider { register: *operation, limit, proof: None, end: None };
                 if providers.insert(argument(operation)?, provider).is_some() {
                     return Err(format!("{}: a provider registers a second time", operation.events()));
@@ -139,7 +139,7 @@ fn read_providers<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<u64, Prov
         }
 
         if operation.outcome() == Outcome::Info {
-            for number in of_process.remove(&operation.process()).unwrap_or_default() {
+            for number in of_process.remove(&operation.session()).unwrap_or_default() {
                 providers.get_mut(&number).expect("it has registered").end.get_or_insert(*operation);
             }
         }

@@ -30,7 +30,7 @@ use crate::verdict::Witness;
 
 pub(super) const PROFILE: Profile = Profile::of(&["create", "add-child", "remove-child", "touch", "exists"])
     .using(OrderUse::Durations)
-    .reading_sessions();
+    .allowing_overlaps();
 
 /// The longest calm time for which a node may stay when it is due.
 const MAX_DELAY: Duration = Duration::from_secs(5);

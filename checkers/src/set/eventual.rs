@@ -64,24 +64,15 @@ fn first_missing<'h>(
     let mut first: Option<MissingElement<'_>> = None;
     let mut compared: usize = 0;
     for (key, operations) in by_key(operations.to_vec()) {
-        let mut last: BTreeMap<_, Operation<'_>> = BTreeMap::new();
+        let mut by_node: BTreeMap<_, Vec<Operation<'_>>> = BTreeMap::new();
         let reads = operations.iter().filter(|it| !is_addition(it.f()) && it.outcome() == Outcome::Ok);
         for read in reads.filter(|read| counts(read)) {
             // A client that does not record its node has mostly used the same one.
-            let node = read.node().ok_or(read.session());
-            let at_node = last.entry(node).or_insert(*read);
-            if at_node.call < read.call {
-                *at_node = *read;
-            }
+            by_node.entry(read.node().ok_or(read.session())).or_default().push(*read);
         }
 
-        compared += last.len();
-        let shown = |read: &Operation<'_>| -> HashSet<String> {
-            let values = read.completion.and_then(|completion| completion.value.as_array());
-            values.into_iter().flatten().map(ToString::to_string).collect()
-        };
-
-        let last: Vec<_> = last.into_values().map(|read| (read, shown(&read))).collect();
+        compared += by_node.len();
+        let last = Vec::from_iter(by_node.values().filter_map(|reads| last_read(reads)));
 
         // A last read has to show only the elements that were known before it began.
         for element in SetElements::new(&operations, LocalReads::MayBeStale)?.elements {
@@ -98,6 +89,15 @@ fn first_missing<'h>(
     }
 
     Ok((first, compared))
+}
+
+/// Returns the read of a node that began last. Any read that overlaps it may have been served after it, so the elements
+/// of all of these are returned with it.
+fn last_read<'h>(reads: &[Operation<'h>]) -> Option<(Operation<'h>, HashSet<String>)> {
+    let last = *reads.iter().max_by_key(|read| read.call)?;
+    let overlapping = reads.iter().filter(|read| read.ret > Some(last.call));
+    let elements = overlapping.filter_map(|read| read.completion?.value.as_array()).flatten();
+    Some((last, elements.map(ToString::to_string).collect()))
 }
 
 impl MissingElement<'_> {

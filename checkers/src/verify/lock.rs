@@ -15,7 +15,7 @@ impl Replay for Lock {
     }
 
     fn apply(&self, memory: &mut Self::Memory, operation: &Operation<'_>) -> bool {
-        let process = operation.process();
+        let process = operation.session();
         let f = operation.f();
 
         // Index 0 counts read locks, index 1 all others.

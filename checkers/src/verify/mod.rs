@@ -30,7 +30,7 @@ mod order;
 mod register;
 mod witness;
 
-use crate::history::{Event, History, Operation, Outcome, Tape};
+use crate::history::{Event, History, Operation, Outcome, SESSION, Tape};
 use crate::judgement::Judgement;
 use crate::linearizability::ABRIDGED;
 use crate::verdict::Verdict;
@@ -90,7 +90,8 @@ fn recorded(tape: &dyn Tape) -> History {
         let f = event.f.clone();
         let key = event.key.clone();
         let value = event.value.clone();
-        history.events.push(Event { index, time, process, kind, f, key, value, version, ..Event::empty() });
+        let extra = event.extra.iter().filter(|(name, _)| name == SESSION).cloned().collect();
+        history.events.push(Event { index, time, process, kind, f, key, value, version, extra, ..Event::empty() });
     };
 
     drop(tape.play(&mut record));

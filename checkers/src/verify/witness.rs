@@ -207,7 +207,7 @@ fn pairs(object: &dyn AnyReplay, operations: &[(Operation<'_>, Part)]) -> BTreeM
     let mut pairs = BTreeMap::new();
     let mut unpaired: BTreeMap<Process, Vec<usize>> = BTreeMap::new();
     for (number, (operation, _)) in operations.iter().enumerate().filter(|(_, (_, part))| *part != Part::Never) {
-        let unpaired = unpaired.entry(operation.process()).or_default();
+        let unpaired = unpaired.entry(operation.session()).or_default();
         match unpaired.pop_if(|before| object.are_a_pair(&operations[*before].0, operation)) {
             Some(before) => pairs.extend([(before, number), (number, before)]),
             None => unpaired.push(number),

@@ -132,28 +132,6 @@ impl<'l> Timeline<'l> {
         timeline
     }
 
-    /// Returns the events with one process for each client: a pending call returns just before its client's next one.
-    /// That only adds order.
-    pub(crate) fn in_turn(&self) -> Timeline<'l> {
-        let mut pending: Vec<Option<OpId>> = vec![None; self.log.clients.len()];
-        let mut moments = Vec::with_capacity(self.moments.len());
-
-        for moment in &self.moments {
-            let own = moment.op().and_then(|op| pending.get_mut(self.log.op(op).client as usize));
-            match (*moment, own) {
-                (Moment::Call(op) | Moment::LateCall(op), Some(own)) => {
-                    moments.extend(own.replace(op).map(Moment::Return))
-                }
-                (Moment::Return(op), Some(own)) if *own == Some(op) => *own = None,
-                (Moment::Return(_), Some(_)) => continue,
-                _ => {}
-            }
-            moments.push(*moment);
-        }
-
-        Timeline { correction: self.correction, ..Timeline::of(self.log, moments) }
-    }
-
     /// A process makes one call at a time, so a client with several pending calls gets further processes.
     fn of(log: &'l OperationLog, moments: Vec<Moment>) -> Timeline<'l> {
         let mut timeline = Timeline {

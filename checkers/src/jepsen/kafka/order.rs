@@ -78,7 +78,7 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
     let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
     for batch in &logs.batches {
         let operation = batch.operation;
-        let process = batch.operation.process();
+        let process = batch.operation.session();
         let last = positions.entry(process).or_default();
 
         // A consumer keeps its place in the partitions that stay assigned to it, unless it seeks.
@@ -149,7 +149,7 @@ pub(super) fn first_polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> 
 
     for batch in logs.batches.iter().filter(|_| !logs.subscribed) {
         let operation = batch.operation;
-        let has_polled = consumers.entry(operation.process()).or_default();
+        let has_polled = consumers.entry(operation.session()).or_default();
         if operation.outcome() != Outcome::Ok {
             has_polled.values_mut().for_each(|has_polled| *has_polled |= batch.has_poll);
             continue;
@@ -200,7 +200,7 @@ pub(super) fn sends<'h>(logs: &Logs<'h>, across_processes: bool) -> Option<Workl
     for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
         for message in &batch.sent {
             let sent = message.offset.map(|offset| Sent { message, offset, operation: batch.operation });
-            let sender = (!across_processes).then(|| batch.operation.process());
+            let sender = (!across_processes).then(|| batch.operation.session());
             by_key.entry((&message.key, sender)).or_default().extend(sent);
         }
     }

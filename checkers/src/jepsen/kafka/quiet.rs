@@ -49,7 +49,7 @@ pub(super) fn have_messages_ceased(logs: &Logs<'_>, time: Duration) -> bool {
 
     for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
         let operation = batch.operation;
-        let consumer = consumers.entry(operation.process()).or_default();
+        let consumer = consumers.entry(operation.session()).or_default();
         if let Some(keys) = batch.assigned() {
             consumer.highest.retain(|key, _| keys.contains(*key));
             consumer.has_polled = false;

@@ -60,7 +60,7 @@ fn unseen<'a, 'h>(logs: &'a Logs<'h>) -> impl Iterator<Item = (Operation<'h>, &'
 fn ends_of_logs<'h>(logs: &Logs<'h>) -> FxHashMap<String, Operation<'h>> {
     let mut consumers: FxHashMap<Process, Consumer<'h>> = FxHashMap::default();
     for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
-        let consumer = consumers.entry(batch.operation.process()).or_default();
+        let consumer = consumers.entry(batch.operation.session()).or_default();
         if let Some(keys) = batch.assigned() {
             *consumer = Consumer { keys, empty_poll: None };
         } else if batch.has_poll {

@@ -61,7 +61,7 @@ pub(super) fn check<'h>(
     let mut clients = BTreeMap::<_, BTreeMap<u64, ArmedWatch<'h>>>::new();
     let mut events = 0;
     for &poll in polls {
-        let armed = clients.entry(poll.process()).or_default();
+        let armed = clients.entry(poll.session()).or_default();
         for step in answer::<Vec<TraceStep>>(&poll)?.unwrap_or_default() {
             match step {
                 // A new connection replaces all watches of the old one.

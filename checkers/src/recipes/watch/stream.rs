@@ -84,7 +84,7 @@ struct Silences<'a, 'h> {
 impl<'h> Silences<'_, 'h> {
     /// Takes the next poll, and reports a watch that has owed an event for too long.
     fn add(&mut self, poll: Operation<'h>, from: i64, part: &StreamPart) -> Option<StreamViolation> {
-        let earlier = self.first_polls.remove(&poll.process());
+        let earlier = self.first_polls.remove(&poll.session());
         if part.by_revision().next().is_some() {
             return None;
         }
@@ -96,7 +96,7 @@ impl<'h> Silences<'_, 'h> {
         });
 
         // After a report the silence begins anew, so that it does not count once for each poll.
-        self.first_polls.insert(poll.process(), (from, if overdue.is_some() { poll } else { first }));
+        self.first_polls.insert(poll.session(), (from, if overdue.is_some() { poll } else { first }));
         let (&revision, _) = overdue?;
         let words = format!("did not get revision {revision} in more than {MAX_SILENCE:?} without faults");
         Some(StreamViolation { guarantee: Live, revision, words })

@@ -167,7 +167,10 @@ fn with_failed_copies(history: &History, duration: u64) -> String {
 
 #[test]
 fn overlapping_calls_of_a_client_turn_no_verdict() {
-    for (checker, form) in Checker::all().flat_map(|checker| FORMS.map(|form| (checker, form))) {
+    // That checker refuses any calls that overlap.
+    let checkers = Checker::all().filter(|checker| checker.name() != "causal-register");
+
+    for (checker, form) in checkers.flat_map(|checker| FORMS.map(|form| (checker, form))) {
         let [apart, overlapping] = [1, 21].map(|duration| {
             let log = with_failed_copies(&plain(checker, form), duration);
             logs::judge(&[&log], &logs::request(Some(checker.name()), 0)).judged.judgement.verdict

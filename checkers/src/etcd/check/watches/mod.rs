@@ -26,7 +26,7 @@ pub(super) fn check<'c>(calls: &'c [Call<'c>], history: &History, known: Known<'
 
     let mut streams: BTreeMap<Process, Stream<'c>> = BTreeMap::new();
     for call in calls {
-        let process = call.operation.process();
+        let process = call.operation.session();
         let Some(answer) = call.answer() else {
             // The client drops its stream after an error, with all that it has received in this operation.
             if call.request.is_on_stream() {
@@ -57,7 +57,7 @@ pub(super) fn complete_reports<'c>(calls: &'c [Call<'c>]) -> BTreeMap<Revision, 
     let mut streams: BTreeMap<Process, Watches<'c>> = BTreeMap::new();
 
     for call in calls.iter().filter(|call| call.request.is_on_stream()) {
-        let watches = streams.entry(call.operation.process()).or_default();
+        let watches = streams.entry(call.operation.session()).or_default();
         if matches!(call.request, Request::WatchOpen(_)) {
             *watches = Watches::default();
         }
