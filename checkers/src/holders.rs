@@ -111,6 +111,13 @@ impl Ownership<'_> {
         self.acquisition.ret.unwrap_or(usize::MAX)
     }
 
+    /// Returns true if a later call of its client is one of its uses. One that began while the client still waited for
+    /// the lock may have been served before it got that, unless it has released it.
+    fn is_used_by(&self, operation: &Operation<'_>) -> bool {
+        let has_released = operation.f() == "release" && operation.outcome() == Outcome::Ok;
+        !self.is_over() && (self.begin() < operation.call || has_released)
+    }
+
     fn is_over(&self) -> bool {
         self.uses.last().is_some_and(|last| last.f() == "release" || last.outcome() != Outcome::Ok)
     }
@@ -131,7 +138,7 @@ fn ownerships<'h>(operations: Vec<Operation<'h>>) -> Vec<Ownership<'h>> {
         }
 
         let own = newest.get(&operation.session()).map(|place| &mut ownerships[*place]);
-        if let Some(ownership) = own.filter(|ownership| !ownership.is_over()) {
+        if let Some(ownership) = own.filter(|ownership| ownership.is_used_by(&operation)) {
             ownership.uses.push(operation);
         }
     }

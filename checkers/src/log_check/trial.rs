@@ -212,11 +212,16 @@ impl Trial<'_> {
         }
 
         let outcome = self.on_tape(&WithSessions(timeline), timeline, bounds);
-        if !outcome.is_invalid() || profile.allows_overlaps || !timeline.has_overlapping_calls() {
+        if !outcome.is_invalid() || profile.allows_overlaps {
             return outcome;
         }
 
         // The checker has taken overlapping calls in the order in which they began, which is only one possible order.
+        let shows_all_clients = profile.shows_all || profile.order == OrderUse::Clients;
+        if shows_all_clients && !timeline.splits_client_of(&outcome.evidence.shown) {
+            return outcome;
+        }
+
         let doubt = certainty::doubt_of_clients(&outcome.judgement.verdict, self.log);
         Outcome { withdrawn: outcome.evidence.shown, ..self.undecided(doubt) }
     }

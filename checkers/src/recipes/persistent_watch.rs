@@ -18,7 +18,7 @@ use serde::Deserialize;
 use super::outcome::{RecipeResult, answer, named};
 use crate::diagnosis::Diagnosis;
 use crate::gate::{OrderUse, Profile};
-use crate::history::{History, Operation, Process};
+use crate::history::{History, Operation, Outcome, Process};
 use crate::jepsen::unexpected;
 use crate::verdict::Witness;
 
@@ -39,7 +39,7 @@ struct LastReading<'h> {
 }
 
 pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
-    let mut last: BTreeMap<(Process, u64), LastReading<'h>> = BTreeMap::new();
+    let mut last: BTreeMap<Process, BTreeMap<u64, LastReading<'h>>> = BTreeMap::new();
     let mut result = RecipeResult::default();
 
     for operation in operations {
@@ -49,8 +49,14 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             _ => return Err(unexpected(operation, "`write` or `count-events`")),
         };
 
+        // A lost answer may have counted events.
+        let last = last.entry(operation.session()).or_default();
+        if operation.outcome() == Outcome::Info {
+            last.clear();
+        }
+
         for Reading { key, version, events } in readings {
-            let earlier = last.insert((operation.session(), key), LastReading { version, operation: *operation });
+            let earlier = last.insert(key, LastReading { version, operation: *operation });
             let Some((earlier, events)) = earlier.zip(events) else { continue };
 
             let anomaly = match version.checked_sub(earlier.version) {

@@ -122,6 +122,9 @@ fn read_providers<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<u64, Prov
                 let error = operation.completion.and_then(|end| end.error.as_deref());
                 match (providers.get_mut(&argument(operation)?), operation.f()) {
                     (Some(provider), "prove") if succeeded(operation) => provider.proof = Some(*operation),
+                    // A crash does not undo a deregistration.
+                    (Some(provider), "crash")
+                        if provider.end.is_some_and(|end| end.f() == "deregister" && succeeded(&end)) => {}
                     (Some(provider), _) if succeeded(operation) => provider.end = Some(*operation),
                     (Some(provider), "crash") if error == Some("not-registered") => {
                         provider.end.get_or_insert(*operation);

@@ -80,7 +80,7 @@ impl OperationLog {
     /// Names the two successive calls of one client that overlap the most, if any do.
     pub(crate) fn overlapping_calls(&self) -> Option<String> {
         let worst = self.calls_by_client(|_| true).filter_map(|(mut calls, margin)| {
-            calls.retain(|call| self.relay(call.node).is_none() && self.has_end(call));
+            calls.retain(|call| self.relay(call.node).is_none());
             self.overlaps(&calls, margin).max_by_key(|[earlier, later]| earlier.end - later.start)
         });
 

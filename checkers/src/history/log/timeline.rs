@@ -5,7 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::OperationLog;
 use super::store::NONE;
@@ -21,15 +21,6 @@ enum Moment {
     Return(OpId),
     /// An event of the nemesis, by its number.
     Nemesis(u32),
-}
-
-impl Moment {
-    fn op(self) -> Option<OpId> {
-        match self {
-            Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op) => Some(op),
-            Moment::Nemesis(_) => None,
-        }
-    }
 }
 
 /// Gives the start and the end of an operation by a common clock.
@@ -184,25 +175,18 @@ impl<'l> Timeline<'l> {
         !self.sessions.is_empty()
     }
 
-    /// Returns true if a client begins a call while it waits for an answer that it does get.
-    pub(crate) fn has_overlapping_calls(&self) -> bool {
-        let mut waits = vec![false; self.log.clients.len()];
-        self.moments.iter().any(|moment| {
-            let Some(op) = moment.op().map(|op| self.log.op(op)) else { return false };
-            let Some(waits) = waits.get_mut(op.client as usize) else { return false };
-
-            let is_call = !matches!(moment, Moment::Return(_));
-            let overlaps = is_call && *waits;
-            if op.outcome != Kind::Info {
-                *waits = is_call;
-            }
-            overlaps
-        })
+    /// Returns true if that holds for the client of one of these operations.
+    pub(crate) fn splits_client_of(&self, ops: &[OpId]) -> bool {
+        let clients = FxHashSet::from_iter(ops.iter().map(|op| self.log.op(*op).client));
+        self.sessions.keys().any(|op| clients.contains(&self.log.op(*op).client))
     }
 
     /// Returns the operation of the event at a position.
     pub(crate) fn op_at(&self, position: usize) -> Option<OpId> {
-        self.moments.get(position)?.op()
+        match *self.moments.get(position)? {
+            Moment::Call(op) | Moment::LateCall(op) | Moment::Return(op) => Some(op),
+            Moment::Nemesis(_) => None,
+        }
     }
 
     /// Returns the session of the event at a position, unless that is its process.

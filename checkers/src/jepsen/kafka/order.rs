@@ -88,8 +88,9 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
             last.values_mut().for_each(|poll| poll.is_reassigned = true);
         }
 
-        // The system may have reassigned partitions since the last operation.
-        if logs.subscribed {
+        // The system may have reassigned partitions since the last operation, and a lost answer may have had messages.
+        let is_lost_poll = operation.outcome() == Outcome::Info && batch.has_poll;
+        if logs.subscribed || is_lost_poll && batch.polled.iter().all(Vec::is_empty) {
             last.clear();
         }
 

@@ -68,3 +68,8 @@ pub fn converted(texts: &[&str], mapping: serde_json::Value, to: Format) -> Stri
     log.convert(&mut file, to).expect("memory takes everything");
     String::from_utf8(file).expect("it is text")
 }
+
+/// Returns a value as a cell of CSV.
+pub fn quoted(value: &serde_json::Value) -> String {
+    format!("\"{}\"", value.to_string().replace('"', "\"\""))
+}

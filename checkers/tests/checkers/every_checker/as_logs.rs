@@ -167,8 +167,8 @@ fn with_failed_copies(history: &History, duration: u64) -> String {
 
 #[test]
 fn overlapping_calls_of_a_client_turn_no_verdict() {
-    // That checker refuses any calls that overlap.
-    let checkers = Checker::all().filter(|checker| checker.name() != "causal-register");
+    // Two checkers refuse any calls that overlap.
+    let checkers = Checker::all().filter(|checker| !["causal-register", "zookeeper-api"].contains(&checker.name()));
 
     for (checker, form) in checkers.flat_map(|checker| FORMS.map(|form| (checker, form))) {
         let [apart, overlapping] = [1, 21].map(|duration| {

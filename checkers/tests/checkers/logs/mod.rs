@@ -1,5 +1,6 @@
 //! Logs of real services: mappings, several files, and counterexamples in their words.
 
+mod client_state;
 mod clocks;
 mod mappings;
 mod sessions;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{assert_says, said};
 use crate::common::fuzz::{balanced, cases};
-use crate::common::logs::{judge, request};
+use crate::common::logs::{judge, quoted, request};
 
 const KEYS: usize = 2;
 const CLOCKS: usize = 3;
@@ -54,10 +54,6 @@ fn csv(calls: &[Call], model: &str, has_versions: bool) -> String {
         writeln!(csv, "c{client},h{clock},{outcome},{operation},{version},{start},{end}").expect("a string");
     }
     csv
-}
-
-fn quoted(value: &Value) -> String {
-    format!("\"{}\"", value.to_string().replace('"', "\"\""))
 }
 
 fn verdict(log: &str, model: &str, skew: u64) -> &'static str {
@@ -326,37 +322,4 @@ fn a_violation_between_versions_asks_for_no_missing_file() {
                 a,ok,write,1,1,0,1\na,ok,write,2,2,2,3\nb,ok,read,2,2,4,5\nb,ok,read,1,1,6,7\n";
     let said = said(&judge(&[file], &request(Some("monotonic-reads"), 0)));
     assert!(said.starts_with("invalid") && !said.contains("is missing"), "{said}");
-}
-
-/// Judges rows that have keys.
-fn of_keys(rows: &str, model: &str) -> String {
-    said(&judge(&[&format!("process,type,f,key,value,start,end\n{rows}")], &request(Some(model), 0)))
-}
-
-#[test]
-fn a_call_on_another_lock_does_not_end_a_belief_to_hold_one() {
-    let rows = "a,ok,acquire,x,,1,2\na,fail,prove,x,,3,20\na,ok,acquire,y,,4,5\nb,ok,acquire,x,,10,11\n";
-    assert_says(&of_keys(rows, "holders"), "unknown", "several calls pending at once");
-}
-
-#[test]
-fn a_client_may_make_other_calls_while_it_waits_for_a_lock() {
-    let rows = "b,ok,acquire,x,,1,2\na,ok,acquire,x,,3,20\na,fail,acquire,y,,4,5\n\
-                b,ok,release,x,,10,11\na,ok,release,x,,30,31\n";
-    assert_says(&of_keys(rows, "holders"), "valid", "");
-}
-
-#[test]
-fn a_read_during_a_timeout_of_its_client_is_not_a_last_read() {
-    let rows = "b,ok,add,x,1,1,2\na,info,add,x,5,3,50\na,ok,read,x,0,4,5\nb,ok,read,x,1,900,901\n";
-    assert_says(&of_keys(rows, "pn-counter"), "valid", "");
-}
-
-#[test]
-fn either_of_two_overlapping_reads_may_be_the_last() {
-    let with_end = |end: u64| {
-        of_keys(&format!("a,ok,add,x,1,1,2\na,ok,read,x,[1],100,{end}\na,ok,read,x,[],110,112\n"), "eventual-set")
-    };
-    assert_says(&with_end(120), "valid", "");
-    assert_says(&with_end(105), "invalid", "");
 }

@@ -8,8 +8,8 @@ use std::fmt::Write as _;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use serde_json::Value;
 
+use super::logs::quoted;
 use objects::{Exchange, Object, Turn};
 pub use objects::{MODELS, ObjectKind};
 
@@ -100,8 +100,4 @@ impl Service {
         let start = after + rng.random_range(1..=self.pause);
         Reverse(Request { effect: start + rng.random_range(0..LATENCY), start, client })
     }
-}
-
-fn quoted(value: &Value) -> String {
-    format!("\"{}\"", value.to_string().replace('"', "\"\""))
 }
