@@ -315,6 +315,6 @@ fn of_transactions(promise: Promise) -> Profile {
     let assumptions: &[Assumption] = if promise.kind == Kind::RwRegister { &[Assumption::Initial] } else { &[] };
     let profile = Profile::of(&[]).on(ObjectKind::Transactional).using(order).assuming(assumptions).showing_all();
 
-    // That inference goes by sessions at any level.
+    // The inference from sequential keys goes by sessions at any level.
     Profile { allows_overlaps: profile.uses_clients() || promise.inference == Inference::Sequential, ..profile }
 }

@@ -3,10 +3,10 @@
 //! The calls of a session form one *chain*, or several if they overlap. A configuration consists of the progress of
 //! each chain, the updates of unknown outcome that were used, and the values of the registers.
 //!
-//! The search is depth first and visits each configuration once. Legal reads are taken at
-//! once: in any legal order that continues from a configuration, such a read can be moved to the front without changing
-//! a state. An update of unknown outcome is used only if its value is observed: otherwise leaving it out of a legal
-//! order changes no observation, even if that also changes states that are never observed.
+//! The search is depth first and visits each configuration once. Legal reads are taken at once: in any legal order that
+//! continues from a configuration, such a read can be moved to the front without changing a state. An update of unknown
+//! outcome is used only if its value is observed: otherwise leaving it out of a legal order changes no observation,
+//! even if that also changes states that are never observed.
 //!
 //! There is a single configuration, which is changed and changed back. The visited ones are stored as hashes of 128
 //! bits, so that a collision is less likely than a hardware error. The search stops after [`MAX_CONFIGURATIONS`] configurations, or

@@ -1,5 +1,6 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
+use super::outcome::Outcome;
 use super::trial::Trial;
 use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
@@ -53,10 +54,11 @@ pub(super) fn doubt(verdict: &Verdict) -> String {
 }
 
 /// Returns that reason if the checker has ordered calls of a client that overlap.
-pub(super) fn doubt_of_clients(verdict: &Verdict, log: &OperationLog) -> String {
-    let example = log.overlapping_calls().map(|calls| format!(" (such as {calls})")).unwrap_or_default();
+pub(super) fn doubt_of_clients(outcome: &Outcome, log: &OperationLog) -> String {
+    let example =
+        log.overlapping_calls(&outcome.evidence.shown).map(|calls| format!(" (such as {calls})")).unwrap_or_default();
     let cause = format!("a client has several calls pending at once{example}, and this model needs one at a time");
-    doubt_because(&cause, verdict)
+    doubt_because(&cause, &outcome.judgement.verdict)
 }
 
 fn doubt_because(cause: &str, verdict: &Verdict) -> String {

@@ -222,7 +222,7 @@ impl Trial<'_> {
             return outcome;
         }
 
-        let doubt = certainty::doubt_of_clients(&outcome.judgement.verdict, self.log);
+        let doubt = certainty::doubt_of_clients(&outcome, self.log);
         Outcome { withdrawn: outcome.evidence.shown, ..self.undecided(doubt) }
     }
 

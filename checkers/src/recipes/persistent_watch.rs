@@ -39,7 +39,9 @@ struct LastReading<'h> {
 }
 
 pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
-    let mut last: BTreeMap<Process, BTreeMap<u64, LastReading<'h>>> = BTreeMap::new();
+    let mut last: BTreeMap<(Process, u64), LastReading<'h>> = BTreeMap::new();
+    let mut lost_answers: BTreeMap<Process, usize> = BTreeMap::new();
+    let mut gaps: BTreeMap<(Process, u64), usize> = BTreeMap::new();
     let mut result = RecipeResult::default();
 
     for operation in operations {
@@ -49,19 +51,24 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             _ => return Err(unexpected(operation, "`write` or `count-events`")),
         };
 
-        // A lost answer may have counted events.
-        let last = last.entry(operation.session()).or_default();
-        if operation.outcome() == Outcome::Info {
-            last.clear();
-        }
+        let lost_answers = lost_answers.entry(operation.session()).or_default();
+        *lost_answers += usize::from(operation.outcome() == Outcome::Info);
 
         for Reading { key, version, events } in readings {
-            let earlier = last.insert(key, LastReading { version, operation: *operation });
+            let earlier = last.insert((operation.session(), key), LastReading { version, operation: *operation });
             let Some((earlier, events)) = earlier.zip(events) else { continue };
 
             let anomaly = match version.checked_sub(earlier.version) {
                 None => "version that went back",
-                Some(changes) if events < changes => "missed event",
+                Some(changes) if events < changes => {
+                    // Each lost answer may have counted the events of one gap.
+                    let gaps = gaps.entry((operation.session(), key)).or_default();
+                    *gaps += 1;
+                    if *gaps <= *lost_answers {
+                        continue;
+                    }
+                    "missed event"
+                }
                 Some(changes) if events > changes => "extra event",
                 Some(changes) => {
                     result.checked += usize::from(changes > 0);

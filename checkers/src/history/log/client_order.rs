@@ -77,14 +77,16 @@ impl OperationLog {
         of_clients.all(|op| std::mem::replace(&mut ends[op.client as usize], op.end) < op.start)
     }
 
-    /// Names the two successive calls of one client that overlap the most, if any do.
-    pub(crate) fn overlapping_calls(&self) -> Option<String> {
+    /// Names the two successive calls of one client that overlap the most, if any do. The clients of the `preferred`
+    /// operations come first.
+    pub(crate) fn overlapping_calls(&self, preferred: &[OpId]) -> Option<String> {
         let worst = self.calls_by_client(|_| true).filter_map(|(mut calls, margin)| {
             calls.retain(|call| self.relay(call.node).is_none());
             self.overlaps(&calls, margin).max_by_key(|[earlier, later]| earlier.end - later.start)
         });
 
-        let [earlier, later] = worst.max_by_key(|[earlier, later]| earlier.end - later.start)?;
+        let is_preferred = |call: &Call| preferred.iter().any(|op| self.op(*op).client == self.op(call.node).client);
+        let [earlier, later] = worst.max_by_key(|[earlier, later]| (is_preferred(later), earlier.end - later.start))?;
         Some(format!("{} and {}", self.place(earlier.node), self.place(later.node)))
     }
 

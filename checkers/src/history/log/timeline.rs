@@ -175,7 +175,7 @@ impl<'l> Timeline<'l> {
         !self.sessions.is_empty()
     }
 
-    /// Returns true if that holds for the client of one of these operations.
+    /// Returns true if the client of one of these operations has several processes or sessions.
     pub(crate) fn splits_client_of(&self, ops: &[OpId]) -> bool {
         let clients = FxHashSet::from_iter(ops.iter().map(|op| self.log.op(*op).client));
         self.sessions.keys().any(|op| clients.contains(&self.log.op(*op).client))

@@ -76,6 +76,9 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
         .collect();
 
     let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
+    let mut lost_polls: FxHashMap<Process, usize> = FxHashMap::default();
+    let mut skips: FxHashMap<(Process, &str), usize> = FxHashMap::default();
+
     for batch in &logs.batches {
         let operation = batch.operation;
         let process = batch.operation.session();
@@ -88,9 +91,11 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
             last.values_mut().for_each(|poll| poll.is_reassigned = true);
         }
 
-        // The system may have reassigned partitions since the last operation, and a lost answer may have had messages.
-        let is_lost_poll = operation.outcome() == Outcome::Info && batch.has_poll;
-        if logs.subscribed || is_lost_poll && batch.polled.iter().all(Vec::is_empty) {
+        let lost_polls = lost_polls.entry(process).or_default();
+        *lost_polls += usize::from(batch.is_lost_poll());
+
+        // The system may have reassigned partitions since the last operation.
+        if logs.subscribed {
             last.clear();
         }
 
@@ -120,7 +125,15 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                 let (anomaly, how) = match place {
                     _ if (previous.resumes_from..=before + 1).contains(&place) => continue,
                     0 if is_reassigned && may_rewind => continue,
-                    _ if place > before => ("poll-skip", "what lies between them was skipped"),
+                    _ if place > before => {
+                        // Each lost answer may have had the messages of one gap.
+                        let skips = skips.entry((process, key)).or_default();
+                        *skips += 1;
+                        if *skips <= *lost_polls {
+                            continue;
+                        }
+                        ("poll-skip", "what lies between them was skipped")
+                    }
                     _ => ("nonmonotonic-poll", "the log was not read forward"),
                 };
 

@@ -70,26 +70,39 @@ fn around_lost_answer(model: &str, f: &str, values: &[Value; 3], earlier_rows: &
 }
 
 #[test]
-fn a_lost_answer_may_have_had_the_messages_that_a_consumer_skipped() {
+fn a_lost_answer_explains_a_consumer_that_skips_but_not_one_that_goes_back() {
     let poll = |offsets: &[u64]| json!([["poll", { "k": Vec::from_iter(offsets.iter().map(|at| [*at, at + 10])) }]]);
     let send =
         |at: u64| format!("p,ok,send,{},{},{}\n", quoted(&json!([["send", "k", [at, at + 10]]])), 3 * at, 3 * at + 1);
     let rows = String::from_iter((0..3).map(send)) + &format!("b,ok,poll,{},10,11\n", quoted(&poll(&[0, 1, 2])));
 
-    assert_eq!(
-        around_lost_answer("kafka", "poll", &[poll(&[0]), json!([["poll"]]), poll(&[2])], &rows),
-        ["invalid", "valid"]
-    );
+    let going_on_at =
+        |offset| around_lost_answer("kafka", "poll", &[poll(&[0]), json!([["poll"]]), poll(&[offset])], &rows);
+    assert_eq!([2, 0].map(going_on_at), [["invalid", "valid"], ["invalid", "invalid"]]);
 }
 
 #[test]
-fn a_lost_answer_may_have_counted_the_events_that_a_watch_lacks() {
+fn a_lost_answer_explains_too_few_events_but_not_too_many() {
     let reading = |version: u64| json!([{ "key": 0, "version": version, "events": 1 }]);
     let rows = format!("a,ok,count-events,{},0,1\n", quoted(&reading(0)));
 
-    let verdicts =
-        around_lost_answer("persistent-watch", "count-events", &[reading(1), Value::Null, reading(3)], &rows);
-    assert_eq!(verdicts, ["invalid", "valid"]);
+    let going_on_at = |version| {
+        around_lost_answer("persistent-watch", "count-events", &[reading(1), Value::Null, reading(version)], &rows)
+    };
+    assert_eq!([3, 1].map(going_on_at), [["invalid", "valid"], ["invalid", "invalid"]]);
+}
+
+#[test]
+fn a_release_does_not_end_work_that_goes_on() {
+    let rows = "a,ok,acquire,x,,1,2\na,ok,work,x,,3,20\na,ok,release,x,,4,5\nb,ok,acquire,x,,6,7\n";
+    assert_says(&of_keys(rows, "holders"), "unknown", "two holders at once");
+}
+
+#[test]
+fn a_doubt_names_overlapping_calls_of_a_client_in_the_counterexample() {
+    let rows = "a,ok,acquire,x,,1,2\na,ok,work,x,,3,5\na,ok,work,x,,4,6\nb,ok,acquire,x,,8,9\n\
+                c,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n";
+    assert_says(&of_keys(rows, "holders"), "unknown", "(such as line 3 and line 4)");
 }
 
 #[test]
