@@ -100,16 +100,15 @@ struct Ownership<'h> {
 impl Ownership<'_> {
     /// Returns the position of the event at which it ends.
     fn end(&self) -> usize {
-        self.uses.last().map_or(usize::MAX, |last| match (last.f(), last.outcome()) {
-            // A client of a log may begin to release while it is still at work.
-            ("release", _) => self.end_of_work().unwrap_or(0).max(last.call),
+        let end = self.uses.last().map_or(usize::MAX, |last| match (last.f(), last.outcome()) {
+            ("release", _) => last.call,
             (_, Outcome::Ok) => usize::MAX,
             (_, Outcome::Fail | Outcome::Info) => last.ret.unwrap_or(usize::MAX),
-        })
-    }
+        });
 
-    fn end_of_work(&self) -> Option<usize> {
-        self.uses.iter().filter(|it| it.f() == "work").filter_map(|work| work.ret).max()
+        // A client of a log may make that call while it is still at work.
+        let work = self.uses.iter().filter(|operation| operation.f() == "work");
+        work.filter_map(|work| work.ret).fold(end, usize::max)
     }
 
     fn begin(&self) -> usize {

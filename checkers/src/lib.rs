@@ -20,6 +20,7 @@ pub mod ladder;
 pub mod lease;
 pub mod linearizability;
 pub mod log_check;
+mod lost_answers;
 pub mod mentions;
 mod missed_since;
 pub mod model;

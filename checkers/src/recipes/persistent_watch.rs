@@ -18,8 +18,9 @@ use serde::Deserialize;
 use super::outcome::{RecipeResult, answer, named};
 use crate::diagnosis::Diagnosis;
 use crate::gate::{OrderUse, Profile};
-use crate::history::{History, Operation, Outcome, Process};
+use crate::history::{History, Operation, Process};
 use crate::jepsen::unexpected;
+use crate::lost_answers::LostAnswers;
 use crate::verdict::Witness;
 
 pub(super) const PROFILE: Profile =
@@ -40,8 +41,7 @@ struct LastReading<'h> {
 
 pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<RecipeResult, String> {
     let mut last: BTreeMap<(Process, u64), LastReading<'h>> = BTreeMap::new();
-    let mut lost_answers: BTreeMap<Process, usize> = BTreeMap::new();
-    let mut gaps: BTreeMap<(Process, u64), usize> = BTreeMap::new();
+    let mut lost_answers = LostAnswers::default();
     let mut result = RecipeResult::default();
 
     for operation in operations {
@@ -51,8 +51,7 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
             _ => return Err(unexpected(operation, "`write` or `count-events`")),
         };
 
-        let lost_answers = lost_answers.entry(operation.session()).or_default();
-        *lost_answers += usize::from(operation.outcome() == Outcome::Info);
+        lost_answers.add(operation);
 
         for Reading { key, version, events } in readings {
             let earlier = last.insert((operation.session(), key), LastReading { version, operation: *operation });
@@ -60,15 +59,8 @@ pub(super) fn check<'h>(_: &History, operations: &[Operation<'h>]) -> Result<Rec
 
             let anomaly = match version.checked_sub(earlier.version) {
                 None => "version that went back",
-                Some(changes) if events < changes => {
-                    // Each lost answer may have counted the events of one gap.
-                    let gaps = gaps.entry((operation.session(), key)).or_default();
-                    *gaps += 1;
-                    if *gaps <= *lost_answers {
-                        continue;
-                    }
-                    "missed event"
-                }
+                Some(changes) if events < changes && lost_answers.explain_gap(operation, key) => continue,
+                Some(changes) if events < changes => "missed event",
                 Some(changes) if events > changes => "extra event",
                 Some(changes) => {
                     result.checked += usize::from(changes > 0);

@@ -210,11 +210,6 @@ impl<'h> Logs<'h> {
 }
 
 impl<'h> Batch<'h> {
-    /// Returns true for a poll whose answer, and so whose messages, its client never got.
-    pub(super) fn is_lost_poll(&self) -> bool {
-        self.has_poll && self.operation.outcome() == Outcome::Info && self.polled.iter().all(Vec::is_empty)
-    }
-
     fn empty(operation: Operation<'h>) -> Batch<'h> {
         Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false }
     }

@@ -7,6 +7,7 @@ use super::super::WorkloadViolation;
 use super::log::{Logs, Message};
 use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
+use crate::lost_answers::LostAnswers;
 
 /// Finds a message that was never polled, though a later one was.
 pub(super) fn lost<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
@@ -76,8 +77,7 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
         .collect();
 
     let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
-    let mut lost_polls: FxHashMap<Process, usize> = FxHashMap::default();
-    let mut skips: FxHashMap<(Process, &str), usize> = FxHashMap::default();
+    let mut lost_answers = LostAnswers::default();
 
     for batch in &logs.batches {
         let operation = batch.operation;
@@ -91,9 +91,6 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
             last.values_mut().for_each(|poll| poll.is_reassigned = true);
         }
 
-        let lost_polls = lost_polls.entry(process).or_default();
-        *lost_polls += usize::from(batch.is_lost_poll());
-
         // The system may have reassigned partitions since the last operation.
         if logs.subscribed {
             last.clear();
@@ -105,7 +102,7 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                 last.clear();
             }
 
-            for message in step {
+            for (at, message) in step.iter().enumerate() {
                 let Some(offset) = message.offset else { continue };
                 let key = message.key.as_str();
 
@@ -125,15 +122,8 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                 let (anomaly, how) = match place {
                     _ if (previous.resumes_from..=before + 1).contains(&place) => continue,
                     0 if is_reassigned && may_rewind => continue,
-                    _ if place > before => {
-                        // Each lost answer may have had the messages of one gap.
-                        let skips = skips.entry((process, key)).or_default();
-                        *skips += 1;
-                        if *skips <= *lost_polls {
-                            continue;
-                        }
-                        ("poll-skip", "what lies between them was skipped")
-                    }
+                    _ if place > before && at == 0 && lost_answers.explain_gap(&operation, key) => continue,
+                    _ if place > before => ("poll-skip", "what lies between them was skipped"),
                     _ => ("nonmonotonic-poll", "the log was not read forward"),
                 };
 
@@ -150,6 +140,10 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                     shown: vec![first, operation],
                 });
             }
+        }
+
+        if batch.has_poll {
+            lost_answers.add(&operation);
         }
     }
 

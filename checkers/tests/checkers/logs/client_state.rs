@@ -69,16 +69,25 @@ fn around_lost_answer(model: &str, f: &str, values: &[Value; 3], earlier_rows: &
     })
 }
 
-#[test]
-fn a_lost_answer_explains_a_consumer_that_skips_but_not_one_that_goes_back() {
+/// Does that for a consumer that polls offset 0, gets no answer, and then polls these offsets.
+fn going_on_with(offsets: &[u64]) -> [&'static str; 2] {
     let poll = |offsets: &[u64]| json!([["poll", { "k": Vec::from_iter(offsets.iter().map(|at| [*at, at + 10])) }]]);
-    let send =
-        |at: u64| format!("p,ok,send,{},{},{}\n", quoted(&json!([["send", "k", [at, at + 10]]])), 3 * at, 3 * at + 1);
-    let rows = String::from_iter((0..3).map(send)) + &format!("b,ok,poll,{},10,11\n", quoted(&poll(&[0, 1, 2])));
+    let send = |at: u64| format!("p,ok,send,{},{at},{at}\n", quoted(&json!([["send", "k", [at, at + 10]]])));
+    let rows = String::from_iter((0..4).map(send)) + &format!("b,ok,poll,{},10,11\n", quoted(&poll(&[0, 1, 2, 3])));
 
-    let going_on_at =
-        |offset| around_lost_answer("kafka", "poll", &[poll(&[0]), json!([["poll"]]), poll(&[offset])], &rows);
-    assert_eq!([2, 0].map(going_on_at), [["invalid", "valid"], ["invalid", "invalid"]]);
+    around_lost_answer("kafka", "poll", &[poll(&[0]), json!([["poll"]]), poll(offsets)], &rows)
+}
+
+#[test]
+fn a_lost_answer_explains_a_consumer_that_skips() {
+    assert_eq!(going_on_with(&[2, 3]), ["invalid", "valid"]);
+}
+
+#[test]
+fn a_lost_answer_explains_no_repetition_and_no_gap_within_an_answer() {
+    for offsets in [&[0, 1], &[1, 3]] {
+        assert_eq!(going_on_with(offsets), ["invalid", "invalid"], "{offsets:?}");
+    }
 }
 
 #[test]
@@ -93,9 +102,11 @@ fn a_lost_answer_explains_too_few_events_but_not_too_many() {
 }
 
 #[test]
-fn a_release_does_not_end_work_that_goes_on() {
-    let rows = "a,ok,acquire,x,,1,2\na,ok,work,x,,3,20\na,ok,release,x,,4,5\nb,ok,acquire,x,,6,7\n";
-    assert_says(&of_keys(rows, "holders"), "unknown", "two holders at once");
+fn no_other_call_ends_work_that_goes_on() {
+    for other in ["ok,release", "fail,prove", "info,prove"] {
+        let rows = format!("a,ok,acquire,x,,1,2\na,ok,work,x,,3,20\na,{other},x,,4,5\nb,ok,acquire,x,,6,7\n");
+        assert_says(&of_keys(&rows, "holders"), "unknown", "two holders at once");
+    }
 }
 
 #[test]
