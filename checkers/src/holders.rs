@@ -95,35 +95,35 @@ struct Ownership<'h> {
     token: Option<i64>,
     /// Proofs, work and the release, in their order.
     uses: Vec<Operation<'h>>,
+    /// The position of the event at which its client begins to release, is refused, or gives up a call.
+    given_up: usize,
 }
 
-impl Ownership<'_> {
-    /// Returns the position of the event at which it ends.
-    fn end(&self) -> usize {
-        let end = self.uses.last().map_or(usize::MAX, |last| match (last.f(), last.outcome()) {
-            ("release", _) => last.call,
-            (_, Outcome::Ok) => usize::MAX,
-            (_, Outcome::Fail | Outcome::Info) => last.ret.unwrap_or(usize::MAX),
-        });
-
-        // A client of a log may make that call while it is still at work.
-        let work = self.uses.iter().filter(|operation| operation.f() == "work");
-        work.filter_map(|work| work.ret).fold(end, usize::max)
-    }
-
+impl<'h> Ownership<'h> {
     fn begin(&self) -> usize {
         self.acquisition.ret.unwrap_or(usize::MAX)
     }
 
-    /// Returns true if a later call of its client is one of its uses. One that began while the client still waited for
-    /// the lock may have been served before it got that, unless it has released it.
-    fn is_used_by(&self, operation: &Operation<'_>) -> bool {
-        let has_released = operation.f() == "release" && operation.outcome() == Outcome::Ok;
-        !self.is_over() && (self.begin() < operation.call || has_released)
+    /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
+    fn end(&self) -> usize {
+        let work = self.uses.iter().filter(|operation| operation.f() == "work");
+        work.filter_map(|work| work.ret).fold(self.given_up, usize::max)
     }
 
-    fn is_over(&self) -> bool {
-        self.uses.last().is_some_and(|last| last.f() == "release" || last.outcome() != Outcome::Ok)
+    /// Takes the next call of its client, if that is one of its uses.
+    fn add(&mut self, operation: Operation<'h>) {
+        // A call that began while the client still waited for the lock may have been served before it got that.
+        let has_released = operation.f() == "release" && operation.outcome() == Outcome::Ok;
+        if operation.call > self.given_up || operation.call < self.begin() && !has_released {
+            return;
+        }
+
+        self.uses.push(operation);
+        self.given_up = self.given_up.min(match (operation.f(), operation.outcome()) {
+            ("release", _) => operation.call,
+            (_, Outcome::Ok) => usize::MAX,
+            (_, Outcome::Fail | Outcome::Info) => operation.ret.unwrap_or(usize::MAX),
+        });
     }
 }
 
@@ -136,14 +136,13 @@ fn ownerships<'h>(operations: Vec<Operation<'h>>) -> Vec<Ownership<'h>> {
             if operation.outcome() == Outcome::Ok {
                 let token = operation.completion.and_then(|completion| completion.value.as_i64());
                 newest.insert(operation.session(), ownerships.len());
-                ownerships.push(Ownership { acquisition: operation, token, uses: Vec::new() });
+                ownerships.push(Ownership { acquisition: operation, token, uses: Vec::new(), given_up: usize::MAX });
             }
             continue;
         }
 
-        let own = newest.get(&operation.session()).map(|place| &mut ownerships[*place]);
-        if let Some(ownership) = own.filter(|ownership| ownership.is_used_by(&operation)) {
-            ownership.uses.push(operation);
+        if let Some(place) = newest.get(&operation.session()) {
+            ownerships[*place].add(operation);
         }
     }
 

@@ -25,6 +25,8 @@ pub(super) struct Batch<'h> {
     pub(super) polled: Vec<Vec<Message<'h>>>,
     /// True if one of its steps is a poll, even one that returned nothing.
     pub(super) has_poll: bool,
+    /// The number of its polls that have no result.
+    pub(super) unanswered_polls: usize,
 }
 
 /// Operations that sent and first polled a message.
@@ -211,7 +213,7 @@ impl<'h> Logs<'h> {
 
 impl<'h> Batch<'h> {
     fn empty(operation: Operation<'h>) -> Batch<'h> {
-        Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false }
+        Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false, unanswered_polls: 0 }
     }
 
     /// Returns the partitions that its process polls from now on, if it changes them.
@@ -235,7 +237,9 @@ impl<'h> Batch<'h> {
                         value,
                     }));
                 }
-                Some([Value::String(f)] | [Value::String(f), Value::Null]) if f == "poll" => {}
+                Some([Value::String(f)] | [Value::String(f), Value::Null]) if f == "poll" => {
+                    batch.unanswered_polls += 1
+                }
                 Some([Value::String(f), Value::Object(found)]) if f == "poll" => {
                     for (key, messages) in found {
                         let messages = messages.as_array().ok_or_else(wrong)?.iter();

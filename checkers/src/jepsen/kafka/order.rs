@@ -102,12 +102,10 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
                 last.clear();
             }
 
-            for (at, message) in step.iter().enumerate() {
-                let Some(offset) = message.offset else { continue };
+            // A message that only aborted transactions have polled may not be in the log.
+            let placed = step.iter().filter_map(|it| Some((it, *places.get(&(it.key.as_str(), it.offset?))?)));
+            for (at, (message, place)) in placed.enumerate() {
                 let key = message.key.as_str();
-
-                // A message that only aborted transactions have polled may not be in the log.
-                let Some(&place) = places.get(&(key, offset)) else { continue };
                 let resumes_from = match operation.outcome() {
                     Outcome::Ok => place + 1,
                     _ => last.get(key).map_or(0, |poll| poll.resumes_from.min(place)),
@@ -142,9 +140,7 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
             }
         }
 
-        if batch.has_poll {
-            lost_answers.add(&operation);
-        }
+        (0..batch.unanswered_polls).for_each(|_| lost_answers.add(&operation));
     }
 
     None

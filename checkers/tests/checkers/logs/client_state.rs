@@ -51,7 +51,7 @@ fn a_refusal_before_the_lock_was_granted_does_not_end_a_belief_to_hold_it() {
 #[test]
 fn a_holder_that_releases_during_a_timeout_is_not_accused() {
     let rows = "a,ok,acquire,x,,1,2\na,info,prove,x,,3,50\na,ok,release,x,,4,5\nb,ok,acquire,x,,6,7\n";
-    assert_says(&of_keys(rows, "holders"), "unknown", "(such as line 3 and line 4)");
+    assert_says(&of_keys(rows, "holders"), "valid", "");
 }
 
 #[test]
@@ -69,24 +69,29 @@ fn around_lost_answer(model: &str, f: &str, values: &[Value; 3], earlier_rows: &
     })
 }
 
-/// Does that for a consumer that polls offset 0, gets no answer, and then polls these offsets.
-fn going_on_with(offsets: &[u64]) -> [&'static str; 2] {
+/// Does that for a consumer that polls offset 0, takes another step, and then polls these offsets.
+fn going_on_with(step: &Value, offsets: &[u64]) -> [&'static str; 2] {
     let poll = |offsets: &[u64]| json!([["poll", { "k": Vec::from_iter(offsets.iter().map(|at| [*at, at + 10])) }]]);
     let send = |at: u64| format!("p,ok,send,{},{at},{at}\n", quoted(&json!([["send", "k", [at, at + 10]]])));
     let rows = String::from_iter((0..4).map(send)) + &format!("b,ok,poll,{},10,11\n", quoted(&poll(&[0, 1, 2, 3])));
 
-    around_lost_answer("kafka", "poll", &[poll(&[0]), json!([["poll"]]), poll(offsets)], &rows)
+    around_lost_answer("kafka", "poll", &[poll(&[0]), json!([step]), poll(offsets)], &rows)
 }
 
 #[test]
 fn a_lost_answer_explains_a_consumer_that_skips() {
-    assert_eq!(going_on_with(&[2, 3]), ["invalid", "valid"]);
+    assert_eq!(going_on_with(&json!(["poll"]), &[2, 3]), ["invalid", "valid"]);
+}
+
+#[test]
+fn a_poll_that_was_answered_before_a_timeout_explains_no_gap() {
+    assert_eq!(going_on_with(&json!(["poll", {}]), &[2, 3]), ["invalid", "invalid"]);
 }
 
 #[test]
 fn a_lost_answer_explains_no_repetition_and_no_gap_within_an_answer() {
     for offsets in [&[0, 1], &[1, 3]] {
-        assert_eq!(going_on_with(offsets), ["invalid", "invalid"], "{offsets:?}");
+        assert_eq!(going_on_with(&json!(["poll"]), offsets), ["invalid", "invalid"], "{offsets:?}");
     }
 }
 
@@ -107,6 +112,12 @@ fn no_other_call_ends_work_that_goes_on() {
         let rows = format!("a,ok,acquire,x,,1,2\na,ok,work,x,,3,20\na,{other},x,,4,5\nb,ok,acquire,x,,6,7\n");
         assert_says(&of_keys(&rows, "holders"), "unknown", "two holders at once");
     }
+}
+
+#[test]
+fn work_counts_that_began_before_a_refusal_arrived() {
+    let rows = "a,ok,acquire,x,,1,2\na,fail,prove,x,,3,5\na,ok,work,x,,4,20\nb,ok,acquire,x,,6,7\n";
+    assert_says(&of_keys(rows, "holders"), "unknown", "two holders at once");
 }
 
 #[test]
