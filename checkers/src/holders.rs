@@ -112,9 +112,11 @@ impl<'h> Ownership<'h> {
 
     /// Takes the next call of its client, if that is one of its uses.
     fn add(&mut self, operation: Operation<'h>) {
-        // A call that began while the client still waited for the lock may have been served before it got that.
-        let has_released = operation.f() == "release" && operation.outcome() == Outcome::Ok;
-        if operation.call > self.given_up || operation.call < self.begin() && !has_released {
+        // A call that began while the client still waited for the lock may have been served before it got that. A
+        // successful release was not, and successful work may have gone on.
+        let is_early = operation.call < self.begin();
+        let counts_if_early = matches!((operation.f(), operation.outcome()), ("release" | "work", Outcome::Ok));
+        if operation.call > self.given_up || is_early && !counts_if_early {
             return;
         }
 

@@ -121,6 +121,12 @@ fn work_counts_that_began_before_a_refusal_arrived() {
 }
 
 #[test]
+fn work_counts_that_began_before_the_lock_was_granted() {
+    let rows = "a,ok,acquire,x,,1,3\na,ok,work,x,,2,20\na,ok,release,x,,4,5\nb,ok,acquire,x,,6,7\n";
+    assert_says(&of_keys(rows, "holders"), "unknown", "two holders at once");
+}
+
+#[test]
 fn a_doubt_names_overlapping_calls_of_a_client_in_the_counterexample() {
     let rows = "a,ok,acquire,x,,1,2\na,ok,work,x,,3,5\na,ok,work,x,,4,6\nb,ok,acquire,x,,8,9\n\
                 c,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n";
