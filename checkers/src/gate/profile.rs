@@ -301,7 +301,8 @@ fn of_model(model: Named) -> Profile {
 fn of_level(order: OrderUse) -> Profile {
     let registers = Profile::of_registers(&["read", "write", "cas"]);
     let levels = registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS);
-    levels.using(order).allowing_overlaps().showing_all()
+    let profile = levels.using(order).showing_all();
+    Profile { allows_overlaps: profile.uses_clients(), ..profile }
 }
 
 fn of_transactions(promise: Promise) -> Profile {

@@ -38,6 +38,7 @@ pub use calls::Call;
 pub(crate) use clients::SESSION;
 pub use format::{Format, Reader};
 pub use numbers::json as parse_json;
+pub(crate) use operation::possibly_last;
 pub use operation::{HistoryError, Operation, Outcome};
 pub use pairing::Pairing;
 pub use process::Process;

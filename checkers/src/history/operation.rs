@@ -80,6 +80,12 @@ impl Operation<'_> {
     }
 }
 
+/// Returns the items whose operations returned after the last one was called: each of them may have been served last.
+pub(crate) fn possibly_last<'h, T>(items: &[T], operation: impl Fn(&T) -> Operation<'h>) -> impl Iterator<Item = &T> {
+    let last_call = items.iter().map(|item| operation(item).call).max();
+    items.iter().filter(move |item| operation(item).ret > last_call)
+}
+
 /// An event that breaks a rule of the schema.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {

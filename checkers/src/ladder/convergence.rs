@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
-use crate::history::Process;
+use crate::history::{Process, possibly_last};
 use crate::models::Datum;
 use crate::verdict::Verdict;
 
@@ -61,7 +61,8 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
     let mut excused = None;
     for key in &keys {
         compared |= key.reads.len() > 1;
-        let last_reads: Vec<Vec<usize>> = key.reads.values().map(|reads| last_reads(record, reads)).collect();
+        let last_of = |reads: &Vec<usize>| possibly_last(reads, |at| record.calls[*at].operation).copied().collect();
+        let last_reads: Vec<Vec<usize>> = key.reads.values().map(last_of).collect();
         let value = |at: &usize| record.calls[*at].access.observes();
         let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| value(at) == value(it)));
         let Some((first, others)) = last_reads.split_first() else { continue };
@@ -104,12 +105,6 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         (None, false) => Verdict::Unknown { reason: "no key was read at two nodes after its last update".to_owned() },
         (None, true) => Verdict::Valid,
     }
-}
-
-/// Returns the reads of a node that returned after its last read was called: each of them may be the last.
-fn last_reads(record: &RegisterRecord<'_>, reads: &[usize]) -> Vec<usize> {
-    let latest = reads.iter().map(|&at| record.calls[at].operation.call).max();
-    reads.iter().copied().filter(|&at| record.calls[at].ret() > latest).collect()
 }
 
 fn site<'h>(call: &RegisterCall<'h>) -> ReadSite<'h> {

@@ -6,7 +6,7 @@ use super::elements::{AddedElement, SetElements, shows};
 use super::report::LOST;
 use super::{LocalReads, diagnose, is_addition};
 use crate::diagnosis::Diagnosis;
-use crate::history::{History, Operation, Outcome, by_key};
+use crate::history::{History, Operation, Outcome, by_key, possibly_last};
 use crate::missed_since::missed_since;
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -95,7 +95,7 @@ fn first_missing<'h>(
 /// of all of these are returned with it.
 fn last_read<'h>(reads: &[Operation<'h>]) -> Option<(Operation<'h>, HashSet<String>)> {
     let last = *reads.iter().max_by_key(|read| read.call)?;
-    let overlapping = reads.iter().filter(|read| read.ret > Some(last.call));
+    let overlapping = possibly_last(reads, |read| *read);
     let elements = overlapping.filter_map(|read| read.completion?.value.as_array()).flatten();
     Some((last, elements.map(ToString::to_string).collect()))
 }

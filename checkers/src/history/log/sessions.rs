@@ -24,12 +24,8 @@ impl Tape for WithSessions<'_> {
     }
 
     fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
-        let mut labelled = Event::empty();
-        self.0.play_while(&mut |event| {
-            labelled.copy_from(event);
-            self.label(&mut labelled);
-            each(&labelled)
-        })
+        self.0.play_amended(|event| self.label(event), each);
+        Ok(())
     }
 
     fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {

@@ -240,6 +240,20 @@ impl<'l> Timeline<'l> {
             self.log.name_client(op, event);
         }
     }
+
+    /// Plays the events, and lets `amend` change each one first.
+    pub(super) fn play_amended(&self, amend: impl Fn(&mut Event), each: &mut dyn FnMut(&Event) -> ControlFlow<()>) {
+        let mut event = Event::empty();
+        let _ = (0..self.moments.len()).try_for_each(|position| {
+            self.fill(position, &mut event);
+            if let Some(times) = self.correction.and_then(|correction| self.op_at(position).map(correction)) {
+                event.time = times[usize::from(event.kind != Kind::Invoke)].max(0).unsigned_abs();
+            }
+
+            amend(&mut event);
+            each(&event)
+        });
+    }
 }
 
 impl Tape for Timeline<'_> {
@@ -251,14 +265,7 @@ impl Tape for Timeline<'_> {
     }
 
     fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
-        let mut event = Event::empty();
-        let _ = (0..self.moments.len()).try_for_each(|position| {
-            self.fill(position, &mut event);
-            if let Some(times) = self.correction.and_then(|correction| self.op_at(position).map(correction)) {
-                event.time = times[usize::from(event.kind != Kind::Invoke)].max(0).unsigned_abs();
-            }
-            each(&event)
-        });
+        self.play_amended(|_| {}, each);
         Ok(())
     }
 

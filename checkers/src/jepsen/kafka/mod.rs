@@ -24,6 +24,7 @@
 //!
 //! What an aborted transaction has polled is checked too, and may be polled again.
 
+mod beginnings;
 mod log;
 mod order;
 mod quiet;
@@ -65,14 +66,12 @@ pub(super) fn judge<'h>(
         .misplaced()
         .or_else(|| order::lost(&logs))
         .or_else(|| order::precommitted(&logs))
-        .or_else(|| order::polls(&logs, !assumptions.is_jepsen))
+        .or_else(|| order::polls(&logs, rules, !assumptions.is_jepsen))
         .or_else(|| order::sends(&logs, rules != LogRules::Jepsen));
 
     let result = WorkloadResult { checked: logs.polled(), violation, undecided: None };
     Ok(match rules {
-        LogRules::OwnWorkload => {
-            WorkloadResult { violation: result.violation.or_else(|| order::first_polls(&logs)), ..result }
-        }
+        LogRules::OwnWorkload => result,
         _ => WorkloadResult {
             violation: result
                 .violation

@@ -4,6 +4,8 @@
 use rustc_hash::FxHashMap;
 
 use super::super::WorkloadViolation;
+use super::LogRules;
+use super::beginnings::Beginnings;
 use super::log::{Logs, Message};
 use crate::diagnosis::ViolationName;
 use crate::history::{Operation, Outcome, Process};
@@ -68,7 +70,7 @@ fn has_field(operation: &Operation<'_>, name: &str) -> bool {
 
 /// Finds a polled message that is not the next one after the process's last poll. If a consumer `may_rewind`, an
 /// assignment may also take it back to the beginning of a log, as in the workload `log`.
-pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadViolation<'h>> {
+pub(super) fn polls<'h>(logs: &Logs<'h>, rules: LogRules, may_rewind: bool) -> Option<WorkloadViolation<'h>> {
     // Offsets may have gaps, so polls are compared by their places in the log.
     let places: FxHashMap<(&str, i64), usize> = logs
         .logs
@@ -78,8 +80,13 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
 
     let mut positions: FxHashMap<Process, FxHashMap<&str, LastPoll<'_, 'h>>> = FxHashMap::default();
     let mut lost_answers = LostAnswers::default();
+    let mut beginnings = (rules == LogRules::OwnWorkload && !logs.subscribed).then(|| Beginnings::new(logs));
 
     for batch in &logs.batches {
+        if let Some(skip) = beginnings.as_mut().and_then(|beginnings| beginnings.add(batch, &mut lost_answers)) {
+            return Some(skip);
+        }
+
         let operation = batch.operation;
         let process = batch.operation.session();
         let last = positions.entry(process).or_default();
@@ -141,50 +148,6 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, may_rewind: bool) -> Option<WorkloadVio
         }
 
         (0..batch.unanswered_polls).for_each(|_| lost_answers.add(&operation));
-    }
-
-    None
-}
-
-/// Finds a process that has assigned a new log to itself, and does not get its first message first.
-pub(super) fn first_polls<'h>(logs: &Logs<'h>) -> Option<WorkloadViolation<'h>> {
-    // For each log of a process, whether it may have polled a message of it.
-    let mut consumers: FxHashMap<Process, FxHashMap<String, bool>> = FxHashMap::default();
-
-    for batch in logs.batches.iter().filter(|_| !logs.subscribed) {
-        let operation = batch.operation;
-        let has_polled = consumers.entry(operation.session()).or_default();
-        if operation.outcome() != Outcome::Ok {
-            has_polled.values_mut().for_each(|has_polled| *has_polled |= batch.has_poll);
-            continue;
-        }
-
-        if let Some(keys) = batch.assigned() {
-            let earlier = std::mem::take(has_polled);
-            has_polled.extend(keys.iter().map(|key| (key.clone(), earlier.get(key) == Some(&true))));
-        }
-
-        for Message { key, offset, value } in batch.polled.iter().filter_map(|step| step.first()) {
-            let is_first = has_polled.insert(key.clone(), true) == Some(false);
-            let Some((first_offset, (first, by))) = logs.logs.get(key).and_then(|log| log.first_key_value()) else {
-                continue;
-            };
-
-            if is_first && *offset > Some(*first_offset) {
-                let reason = format!(
-                    "poll-skip: process {} polled {key} from its beginning and first got {value} ({}), although {first} \
-                     lies before that ({})",
-                    operation.process(),
-                    operation.events(),
-                    by.events()
-                );
-                return Some(WorkloadViolation {
-                    name: ViolationName::Anomaly("poll-skip"),
-                    reason,
-                    shown: vec![*by, operation],
-                });
-            }
-        }
     }
 
     None

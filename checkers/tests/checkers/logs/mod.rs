@@ -2,9 +2,12 @@
 
 mod client_state;
 mod clocks;
+mod holders;
 mod mappings;
 mod sessions;
 mod times;
+
+use std::time::Duration;
 
 use grudge_checkers::history::{Format, Tape, csv};
 use grudge_checkers::log_check::{self, JudgedLog};
@@ -39,6 +42,17 @@ fn assert_says(said: &str, verdict: &str, part: &str) {
 
 fn of_rows(rows: &str, model: Option<&str>, skew: u64) -> String {
     said(&judge(&[&format!("{HEADER}{rows}")], &request(model, skew)))
+}
+
+/// Judges rows that have keys.
+fn of_keys(rows: &str, model: &str) -> String {
+    said(&judge(&[&format!("process,type,f,key,value,start,end\n{rows}")], &request(Some(model), 0)))
+}
+
+fn verdict(log: &str, model: &str, skew: u64) -> &'static str {
+    let mut request = request(Some(model), skew);
+    request.request.limits.time = Duration::from_secs(600);
+    judge(&[log], &request).judged.judgement.verdict.name()
 }
 
 #[test]

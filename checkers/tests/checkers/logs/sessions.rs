@@ -1,7 +1,6 @@
 //! Clients whose calls overlap or are timed by several clocks, in models that go by the order of each client.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use grudge_checkers::transactions::Promise;
 use grudge_testing::scaled;
@@ -10,7 +9,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::{assert_says, said};
+use super::{assert_says, said, verdict};
 use crate::common::fuzz::{balanced, cases};
 use crate::common::logs::{judge, quoted, request};
 
@@ -54,12 +53,6 @@ fn csv(calls: &[Call], model: &str, has_versions: bool) -> String {
         writeln!(csv, "c{client},h{clock},{outcome},{operation},{version},{start},{end}").expect("a string");
     }
     csv
-}
-
-fn verdict(log: &str, model: &str, skew: u64) -> &'static str {
-    let mut request = request(Some(model), skew);
-    request.request.limits.time = Duration::from_secs(600);
-    judge(&[log], &request).judged.judgement.verdict.name()
 }
 
 /// Draws a few calls whose reads find any value of their key. Starts are even and ends odd, so that no calls touch.
@@ -293,6 +286,14 @@ fn no_skew_explains_a_violation_that_one_clock_has_timed() {
     for skew in [30, 500] {
         assert_says(&after_two_writes("a,y,ok,read,2,40,45\na,x,ok,read,1,60,70\n", "sequential", skew), "invalid", "");
     }
+}
+
+#[test]
+fn a_read_on_another_clock_may_have_come_before_a_write_of_its_client() {
+    // Without versions, it takes both reads to contradict every order of the writes.
+    let with_skew = |skew| after_two_writes("a,y,ok,read,2,40,45\na,x,ok,read,1,60,70\n", "read-your-writes", skew);
+    assert_says(&with_skew(30), "invalid", "");
+    assert_says(&with_skew(40), "valid", "");
 }
 
 #[test]

@@ -2,8 +2,9 @@
 //! `release`.
 //!
 //! A client believes to hold the lock from the return of its acquisition until it begins to release, is refused, or stops
-//! after an unknown outcome. If two overlap, the outcome is that of the earlier holder (the one with the lower token, or the
-//! first if there are no tokens) after the other had acquired:
+//! after an unknown outcome. A successful proof or work after a refusal or an unknown outcome shows that it still believes
+//! so. If two overlap, the outcome is that of the earlier holder (the one with the lower token, or the first if there are no
+//! tokens) after the other had acquired:
 //!
 //! | the earlier holder | outcome |
 //! |---|---|
@@ -15,15 +16,18 @@
 //!
 //! A proof or a release counts only if it was called after the other's acquisition had returned. The check takes n log n:
 //! holders are kept by token and by the end of their ownership, and each is reported once.
+//!
+//! A client that proves or works without an acquisition, or after its release, may act for another holder or beside one.
+//! The verdict is then `unknown`, unless nobody else has acquired the lock.
+
+mod ownership;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use rustc_hash::FxHashMap;
-
-use crate::by_number;
+use self::ownership::{LockUsers, Ownership};
 use crate::diagnosis::Diagnosis;
-use crate::history::{History, Operation, Outcome, Process, by_key};
+use crate::history::{History, Operation, Outcome, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
 
@@ -49,10 +53,13 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
 
     let mut acquired = 0;
     let mut overlaps = Vec::new();
+    let mut stray_use = None;
     for (key, operations) in by_key(history.operations().to_vec()) {
-        let ownerships = ownerships(operations);
-        acquired += ownerships.len();
-        let Some(found) = self::overlaps(&ownerships, deadline) else {
+        let users = LockUsers::new(operations);
+        acquired += users.ownerships.len();
+        stray_use = stray_use.or_else(|| users.stray_use());
+
+        let Some(found) = self::overlaps(&users.ownerships, deadline) else {
             return Diagnosis::unknown(format!("out of time ({limit:?})"));
         };
         overlaps.extend(found.into_iter().map(|overlap| (key.map(str::to_owned), overlap)));
@@ -64,7 +71,13 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     // The first of those with the worst outcome.
     match overlaps.iter().min_by_key(|(_, overlap)| overlap.outcome) {
         None if acquired == 0 => Diagnosis::unknown("no lock was acquired"),
-        None => Diagnosis::valid(),
+        None => stray_use.map_or_else(Diagnosis::valid, |operation| {
+            let stray = describe(&operation);
+            Diagnosis::unknown(format!(
+                "{stray} without holding the lock, which another client may have held then; if it did hold the lock, \
+                 record its `acquire` before that call and its `release` after it"
+            ))
+        }),
         Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(key.as_deref(), acquired, counts)),
     }
 }
@@ -87,69 +100,6 @@ impl OverlapOutcome {
         OverlapOutcome::Unanswered,
         OverlapOutcome::Silent,
     ];
-}
-
-/// The time from an acquisition to the end of its caller's belief to hold the lock.
-struct Ownership<'h> {
-    acquisition: Operation<'h>,
-    token: Option<i64>,
-    /// Proofs, work and the release, in their order.
-    uses: Vec<Operation<'h>>,
-    /// The position of the event at which its client begins to release, is refused, or gives up a call.
-    given_up: usize,
-}
-
-impl<'h> Ownership<'h> {
-    fn begin(&self) -> usize {
-        self.acquisition.ret.unwrap_or(usize::MAX)
-    }
-
-    /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
-    fn end(&self) -> usize {
-        let work = self.uses.iter().filter(|operation| operation.f() == "work");
-        work.filter_map(|work| work.ret).fold(self.given_up, usize::max)
-    }
-
-    /// Takes the next call of its client, if that is one of its uses.
-    fn add(&mut self, operation: Operation<'h>) {
-        // A call that began while the client still waited for the lock may have been served before it got that. A
-        // successful release was not, and successful work may have gone on.
-        let is_early = operation.call < self.begin();
-        let counts_if_early = matches!((operation.f(), operation.outcome()), ("release" | "work", Outcome::Ok));
-        if operation.call > self.given_up || is_early && !counts_if_early {
-            return;
-        }
-
-        self.uses.push(operation);
-        self.given_up = self.given_up.min(match (operation.f(), operation.outcome()) {
-            ("release", _) => operation.call,
-            (_, Outcome::Ok) => usize::MAX,
-            (_, Outcome::Fail | Outcome::Info) => operation.ret.unwrap_or(usize::MAX),
-        });
-    }
-}
-
-/// Returns the ownerships of one lock, in the order in which they begin.
-fn ownerships<'h>(operations: Vec<Operation<'h>>) -> Vec<Ownership<'h>> {
-    let mut ownerships: Vec<Ownership<'h>> = Vec::new();
-    let mut newest: FxHashMap<Process, usize> = FxHashMap::default();
-    for operation in operations {
-        if operation.f() == "acquire" {
-            if operation.outcome() == Outcome::Ok {
-                let token = operation.completion.and_then(|completion| completion.value.as_i64());
-                newest.insert(operation.session(), ownerships.len());
-                ownerships.push(Ownership { acquisition: operation, token, uses: Vec::new(), given_up: usize::MAX });
-            }
-            continue;
-        }
-
-        if let Some(place) = newest.get(&operation.session()) {
-            ownerships[*place].add(operation);
-        }
-    }
-
-    by_number::sort(&mut ownerships, Ownership::begin);
-    ownerships
 }
 
 /// Two clients that believed to hold the lock at once.

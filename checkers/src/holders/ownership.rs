@@ -1,0 +1,119 @@
+//! The times in which clients believe to hold a lock.
+
+use rustc_hash::FxHashMap;
+
+use crate::by_number;
+use crate::history::{Operation, Outcome, Process};
+
+/// The position of an event that does not happen.
+const NEVER: usize = usize::MAX;
+
+/// The time from an acquisition to the end of its caller's belief to hold the lock.
+pub(super) struct Ownership<'h> {
+    pub(super) acquisition: Operation<'h>,
+    pub(super) token: Option<i64>,
+    /// Proofs, work and the release, in their order.
+    pub(super) uses: Vec<Operation<'h>>,
+    /// The position at which its client was refused or gave up a call, unless it has used the lock since.
+    stopped: usize,
+    /// The position at which its client gave it up for good.
+    given_up: usize,
+    /// The position up to which its client has used it with success.
+    used_until: usize,
+}
+
+impl<'h> Ownership<'h> {
+    fn new(acquisition: Operation<'h>) -> Ownership<'h> {
+        let token = acquisition.completion.and_then(|completion| completion.value.as_i64());
+        Ownership { acquisition, token, uses: Vec::new(), stopped: NEVER, given_up: NEVER, used_until: 0 }
+    }
+
+    pub(super) fn begin(&self) -> usize {
+        self.acquisition.ret.unwrap_or(NEVER)
+    }
+
+    /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
+    pub(super) fn end(&self) -> usize {
+        self.stopped.min(self.given_up).max(self.used_until)
+    }
+
+    /// Takes the next call of its client.
+    fn add(&mut self, operation: Operation<'h>) {
+        match (operation.f(), operation.outcome()) {
+            // A client that asks for the lock again has accepted that it has lost it.
+            ("acquire", _) => {
+                if self.stopped < operation.call {
+                    self.given_up = self.stopped;
+                }
+                return;
+            }
+            // The call may have been served while the client still waited for the lock.
+            (_, Outcome::Fail | Outcome::Info) if operation.call < self.begin() => return,
+            ("release", _) => self.given_up = operation.call,
+            (_, Outcome::Fail | Outcome::Info) => self.stopped = self.stopped.min(operation.ret.unwrap_or(NEVER)),
+            ("prove" | "work", Outcome::Ok) => {
+                self.used_until = self.used_until.max(used_until(&operation));
+                if self.stopped < operation.call {
+                    self.stopped = NEVER;
+                }
+            }
+            (_, Outcome::Ok) => {}
+        }
+
+        self.uses.push(operation);
+    }
+}
+
+/// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.
+fn used_until(operation: &Operation<'_>) -> usize {
+    operation.ret.filter(|_| operation.f() == "work").unwrap_or(operation.call)
+}
+
+/// A successful proof or work that belongs to no ownership.
+struct StrayUse<'h> {
+    operation: Operation<'h>,
+    /// The beginning of the last ownership of its client.
+    last_held: Option<usize>,
+}
+
+/// All that clients have done with one lock.
+pub(super) struct LockUsers<'h> {
+    /// In the order in which they begin.
+    pub(super) ownerships: Vec<Ownership<'h>>,
+    strays: Vec<StrayUse<'h>>,
+}
+
+impl<'h> LockUsers<'h> {
+    pub(super) fn new(operations: Vec<Operation<'h>>) -> LockUsers<'h> {
+        let mut ownerships: Vec<Ownership<'h>> = Vec::new();
+        let mut strays = Vec::new();
+        let mut newest: FxHashMap<Process, usize> = FxHashMap::default();
+
+        for operation in operations {
+            let own = newest.get(&operation.session()).map(|place| &mut ownerships[*place]);
+            match (operation.f(), operation.outcome(), own) {
+                ("acquire", Outcome::Ok, _) => {
+                    newest.insert(operation.session(), ownerships.len());
+                    ownerships.push(Ownership::new(operation));
+                }
+                (_, _, Some(own)) if operation.call < own.given_up => own.add(operation),
+                ("prove" | "work", Outcome::Ok, own) => {
+                    strays.push(StrayUse { operation, last_held: own.map(|own| own.begin()) });
+                }
+                _ => {}
+            }
+        }
+
+        by_number::sort(&mut ownerships, Ownership::begin);
+        LockUsers { ownerships, strays }
+    }
+
+    /// Finds a use without an ownership, if the lock has been acquired since its client last did so.
+    pub(super) fn stray_use(&self) -> Option<Operation<'h>> {
+        let has_changed_hands = |stray: &&StrayUse<'h>| {
+            let next = self.ownerships.partition_point(|ownership| Some(ownership.begin()) <= stray.last_held);
+            self.ownerships.get(next).is_some_and(|next| next.begin() < used_until(&stray.operation))
+        };
+        self.strays.iter().find(has_changed_hands).map(|stray| stray.operation)
+    }
+}

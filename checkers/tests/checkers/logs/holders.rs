@@ -1,0 +1,95 @@
+//! The model `holders`, for clients that go on after a timeout or have several calls pending.
+
+use super::{assert_says, of_keys, said};
+use crate::common::logs::{judge, request};
+
+/// Judges a log in which `a` acquires, makes some calls, and `b` acquires from 10 to 11.
+fn before_second_holder(rows: &str) -> String {
+    of_keys(&format!("a,ok,acquire,x,,1,3\n{rows}b,ok,acquire,x,,10,11\n"), "holders")
+}
+
+#[test]
+fn no_overlapping_call_ends_a_belief_that_may_go_on() {
+    let table = [
+        // Another lock is acquired while a proof is pending.
+        "a,fail,prove,x,,4,20\na,ok,acquire,y,,5,6\n",
+        // The refusal came before the lock was granted.
+        "a,fail,prove,x,,1,2\na,ok,prove,x,,28,29\n",
+        // Work goes on beside another call.
+        "a,ok,work,x,,4,20\na,ok,release,x,,5,6\n",
+        "a,ok,work,x,,4,20\na,fail,prove,x,,5,6\n",
+        "a,ok,work,x,,4,20\na,info,prove,x,,5,6\n",
+        // Work began before a refusal arrived, or before the lock was granted.
+        "a,fail,prove,x,,4,6\na,ok,work,x,,5,20\n",
+        "a,ok,work,x,,2,20\na,ok,release,x,,4,5\n",
+    ];
+
+    for rows in table {
+        assert_says(&before_second_holder(rows), "unknown", "several calls pending at once");
+    }
+}
+
+#[test]
+fn a_holder_that_goes_on_after_a_refusal_or_a_timeout_still_holds() {
+    for outcome in ["fail", "info"] {
+        for going_on in ["work,x,,6,20", "work,x,,20,21", "prove,x,,20,21"] {
+            let rows = format!("a,{outcome},prove,x,,4,5\na,ok,{going_on}\n");
+            assert_says(&before_second_holder(&rows), "invalid", "two holders at once");
+        }
+    }
+}
+
+#[test]
+fn a_holder_that_has_given_up_is_not_accused() {
+    let table = [
+        "a,info,prove,x,,4,50\na,ok,release,x,,5,6\n",
+        "a,info,prove,x,,4,5\na,ok,release,x,,20,21\n",
+        "a,fail,prove,x,,4,5\na,ok,prove,x,,6,7\na,ok,release,x,,8,9\n",
+        "a,ok,release,x,,4,5\na,ok,work,x,,6,7\n",
+    ];
+
+    for rows in table {
+        assert_says(&before_second_holder(rows), "valid", "");
+    }
+}
+
+#[test]
+fn a_use_without_the_lock_leaves_the_verdict_unknown() {
+    let table = [
+        "a,ok,release,x,,4,5\na,ok,work,x,,6,20\n",
+        "a,ok,release,x,,4,5\nc,ok,prove,x,,20,21\n",
+        "a,fail,prove,x,,4,5\nb,ok,release,x,,12,13\na,info,acquire,x,,14,15\na,ok,prove,x,,20,21\n",
+    ];
+
+    for rows in table {
+        assert_says(&before_second_holder(rows), "unknown", "without holding the lock");
+    }
+}
+
+#[test]
+fn offsets_that_move_work_behind_its_release_prove_nothing() {
+    let file = "process,clock,type,f,value,start,end\n\
+                a,n,ok,acquire,,11,21\na,m,ok,work,,23,201\na,n,ok,release,,41,51\nb,n,ok,acquire,,61,71\n";
+    assert_says(&said(&judge(&[file], &request(Some("holders"), 30))), "unknown", "");
+}
+
+#[test]
+fn a_client_may_make_other_calls_while_it_waits_for_a_lock() {
+    let rows = "b,ok,acquire,x,,1,2\na,ok,acquire,x,,3,20\na,fail,acquire,y,,4,5\n\
+                b,ok,release,x,,10,11\na,ok,release,x,,30,31\n";
+    assert_says(&of_keys(rows, "holders"), "valid", "");
+}
+
+#[test]
+fn overlapping_calls_of_a_bystander_do_not_hide_two_holders() {
+    assert_says(&before_second_holder("c,fail,acquire,x,,1,9\nc,fail,acquire,x,,2,8\n"), "invalid", "");
+}
+
+#[test]
+fn a_doubt_names_overlapping_calls_of_a_client_in_the_counterexample() {
+    for outcome in ["ok", "info"] {
+        let rows =
+            format!("a,{outcome},work,x,,4,6\na,ok,work,x,,5,20\nc,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n");
+        assert_says(&before_second_holder(&rows), "unknown", "(such as line 3 and line 4)");
+    }
+}
