@@ -21,6 +21,8 @@ pub(crate) struct Profile {
     /// True if it keeps the order of a [session](crate::history::Event::session), and assumes none among its calls that
     /// overlap. Other checkers that use the order of clients take those in the order in which they began.
     pub(crate) allows_overlaps: bool,
+    /// True if a violation may rest on one of the `observers` having returned before another operation returned.
+    pub(crate) compares_returns: bool,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
     /// False if it takes all operations for those of one object, whatever their keys.
@@ -109,6 +111,7 @@ impl Profile {
             assumptions: &[],
             order: OrderUse::RealTime,
             allows_overlaps: false,
+            compares_returns: false,
             needs_values: true,
             uses_keys: true,
             shows_all: false,
@@ -234,7 +237,7 @@ impl Checker {
             }
             Checker::Holders => {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
-                profile.using(OrderUse::Both).without_values().showing_all()
+                Profile { compares_returns: true, ..profile.using(OrderUse::Both).without_values().showing_all() }
             }
             Checker::Session => Profile {
                 others: Others::AllHarmless,

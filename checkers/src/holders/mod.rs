@@ -18,9 +18,10 @@
 //! holders are kept by token and by the end of their ownership, and each is reported once.
 //!
 //! A client that proves or works without an acquisition, or after its release, may act for another holder or beside one.
-//! The verdict is then `unknown`, unless nobody else has acquired the lock.
+//! The verdict is `unknown` if another client holds or uses the lock at that time.
 
 mod ownership;
+mod strays;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -54,10 +55,12 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     let mut acquired = 0;
     let mut overlaps = Vec::new();
     let mut stray_use = None;
+    let mut contested_use = None;
     for (key, operations) in by_key(history.operations().to_vec()) {
         let users = LockUsers::new(operations);
         acquired += users.ownerships.len();
-        stray_use = stray_use.or_else(|| users.stray_use());
+        stray_use = stray_use.or(users.strays.first().copied());
+        contested_use = contested_use.or_else(|| strays::contested(&users));
 
         let Some(found) = self::overlaps(&users.ownerships, deadline) else {
             return Diagnosis::unknown(format!("out of time ({limit:?})"));
@@ -71,15 +74,24 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     // The first of those with the worst outcome.
     match overlaps.iter().min_by_key(|(_, overlap)| overlap.outcome) {
         None if acquired == 0 => Diagnosis::unknown("no lock was acquired"),
-        None => stray_use.map_or_else(Diagnosis::valid, |operation| {
-            let stray = describe(&operation);
-            Diagnosis::unknown(format!(
-                "{stray} without holding the lock, which another client may have held then; if it did hold the lock, \
-                 record its `acquire` before that call and its `release` after it"
-            ))
-        }),
+        None => without_overlaps(stray_use, contested_use),
         Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(key.as_deref(), acquired, counts)),
     }
+}
+
+/// Returns the diagnosis if no ownerships overlap, given the first use without one, and the first such beside another client.
+fn without_overlaps(stray_use: Option<Operation<'_>>, contested_use: Option<Operation<'_>>) -> Diagnosis {
+    if let Some(operation) = contested_use {
+        return Diagnosis::unknown(format!(
+            "{} without holding the lock, while another client held or used it; if it did hold the lock, record its \
+             `acquire` before that call and its `release` after it, under the same process",
+            describe(&operation)
+        ));
+    }
+
+    let note =
+        |operation| format!("{} without holding the lock, but no other client held it then", describe(operation));
+    Diagnosis::valid().with_notes(stray_use.iter().map(note).collect())
 }
 
 /// The outcome of an earlier holder beside a later one; the worst comes first.
@@ -109,16 +121,18 @@ struct Overlap<'h> {
     outcome: OverlapOutcome,
     /// The operation of the earlier holder that shows the outcome.
     last: Option<Operation<'h>>,
+    /// If the later holder got its answer first, its operation that shows that it still held the lock.
+    last_of_later: Option<Operation<'h>>,
 }
 
 /// Pairs each earlier holder with the first later one that overlaps; none if that takes until the deadline.
 fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Option<Vec<Overlap<'h>>> {
     let mut overlaps = Vec::new();
     let mut report = |earlier: usize, later: usize, now: usize| {
-        let (outcome, last) = outcome(&ownerships[earlier], now);
-        let earlier = ownerships[earlier].acquisition;
-        let later = ownerships[later].acquisition;
-        overlaps.push(Overlap { earlier, later, outcome, last });
+        let [earlier, later] = [earlier, later].map(|place| &ownerships[place]);
+        let (outcome, last) = outcome(earlier, now);
+        let last_of_later = (later.begin() < now).then(|| later.uses_after(now).next().copied()).flatten();
+        overlaps.push(Overlap { earlier: earlier.acquisition, later: later.acquisition, outcome, last, last_of_later });
     };
 
     // Current holders, by token and then by beginning; those of them without a later one yet; and the ends of all.
@@ -167,19 +181,22 @@ fn first_if<T: Ord>(all: &mut BTreeSet<T>, is_wanted: impl Fn(&T) -> bool) -> Op
 
 /// Returns the outcome of an ownership after that position, and the operation that shows it.
 fn outcome<'h>(ownership: &Ownership<'h>, now: usize) -> (OverlapOutcome, Option<Operation<'h>>) {
-    for operation in &ownership.uses {
+    let shown = |operation: &Operation<'h>| {
         let outcome = match (operation.outcome(), operation.f()) {
-            (Outcome::Fail, _) if operation.ret.is_some_and(|ret| ret > now) => OverlapOutcome::FencedOff,
+            (Outcome::Fail, _) => OverlapOutcome::FencedOff,
             // Its work went on when the other held already. The effect of a proof that was pending then is not known.
-            (Outcome::Ok, "work") if operation.ret.is_some_and(|ret| ret > now) => OverlapOutcome::AtWork,
+            (Outcome::Ok, "work") => OverlapOutcome::AtWork,
             (Outcome::Ok, _) if operation.call > now => OverlapOutcome::Served,
-            (Outcome::Info, _) if operation.ret.is_some_and(|ret| ret > now) => OverlapOutcome::Unanswered,
-            _ => continue,
+            (Outcome::Ok, _) => return None,
+            (Outcome::Info, _) => OverlapOutcome::Unanswered,
         };
-        return (outcome, Some(*operation));
-    }
+        Some((outcome, Some(*operation)))
+    };
 
-    (OverlapOutcome::Silent, None)
+    // A holder that succeeds after a refusal or a timeout was not stopped by it.
+    let is_success = |operation: &&Operation<'h>| operation.outcome() == Outcome::Ok && operation.f() != "release";
+    let success = ownership.uses_after(now).filter(is_success).find_map(shown);
+    success.or_else(|| ownership.uses_after(now).find_map(shown)).unwrap_or((OverlapOutcome::Silent, None))
 }
 
 impl Overlap<'_> {
@@ -202,7 +219,7 @@ impl Overlap<'_> {
              unanswered: {unanswered}, idle: {silent})"
         );
 
-        let shown = [Some(self.earlier), Some(self.later), self.last];
+        let shown = [Some(self.earlier), Some(self.later), self.last, self.last_of_later];
         Witness::of(key, reason, shown.into_iter().flatten())
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct Ownership<'h> {
     pub(super) acquisition: Operation<'h>,
     pub(super) token: Option<i64>,
     /// Proofs, work and the release, in their order.
-    pub(super) uses: Vec<Operation<'h>>,
+    uses: Vec<Operation<'h>>,
     /// The position at which its client was refused or gave up a call, unless it has used the lock since.
     stopped: usize,
     /// The position at which its client gave it up for good.
@@ -35,6 +35,12 @@ impl<'h> Ownership<'h> {
     /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
     pub(super) fn end(&self) -> usize {
         self.stopped.min(self.given_up).max(self.used_until)
+    }
+
+    /// Returns its uses that returned after a position.
+    pub(super) fn uses_after(&self, position: usize) -> impl Iterator<Item = &Operation<'h>> {
+        let is_later = move |operation: &&Operation<'h>| operation.ret > Some(position);
+        self.uses.iter().filter(is_later)
     }
 
     /// Takes the next call of its client.
@@ -65,22 +71,16 @@ impl<'h> Ownership<'h> {
 }
 
 /// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.
-fn used_until(operation: &Operation<'_>) -> usize {
+pub(super) fn used_until(operation: &Operation<'_>) -> usize {
     operation.ret.filter(|_| operation.f() == "work").unwrap_or(operation.call)
-}
-
-/// A successful proof or work that belongs to no ownership.
-struct StrayUse<'h> {
-    operation: Operation<'h>,
-    /// The beginning of the last ownership of its client.
-    last_held: Option<usize>,
 }
 
 /// All that clients have done with one lock.
 pub(super) struct LockUsers<'h> {
     /// In the order in which they begin.
     pub(super) ownerships: Vec<Ownership<'h>>,
-    strays: Vec<StrayUse<'h>>,
+    /// The successful proofs and work that belong to no ownership, unless nobody has acquired the lock.
+    pub(super) strays: Vec<Operation<'h>>,
 }
 
 impl<'h> LockUsers<'h> {
@@ -97,23 +97,17 @@ impl<'h> LockUsers<'h> {
                     ownerships.push(Ownership::new(operation));
                 }
                 (_, _, Some(own)) if operation.call < own.given_up => own.add(operation),
-                ("prove" | "work", Outcome::Ok, own) => {
-                    strays.push(StrayUse { operation, last_held: own.map(|own| own.begin()) });
-                }
+                ("prove" | "work", Outcome::Ok, _) => strays.push(operation),
                 _ => {}
             }
         }
 
+        // Work may have a key of its own, which is not that of a lock.
+        if ownerships.is_empty() {
+            strays.clear();
+        }
+
         by_number::sort(&mut ownerships, Ownership::begin);
         LockUsers { ownerships, strays }
-    }
-
-    /// Finds a use without an ownership, if the lock has been acquired since its client last did so.
-    pub(super) fn stray_use(&self) -> Option<Operation<'h>> {
-        let has_changed_hands = |stray: &&StrayUse<'h>| {
-            let next = self.ownerships.partition_point(|ownership| Some(ownership.begin()) <= stray.last_held);
-            self.ownerships.get(next).is_some_and(|next| next.begin() < used_until(&stray.operation))
-        };
-        self.strays.iter().find(has_changed_hands).map(|stray| stray.operation)
     }
 }

@@ -24,6 +24,10 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
         returns[op] = position;
     }
 
+    if profile.compares_returns && !are_returns_certain(trial, order, &returns, shown) {
+        return false;
+    }
+
     let is_certain = |first: OpId, second: OpId| {
         let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
         !is_claimed
@@ -35,6 +39,25 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
     if profile.shows_all { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
+}
+
+/// Returns true if each observer among some operations has certainly returned before those others that return after it
+/// on a timeline, given the positions of the returns there.
+fn are_returns_certain(trial: &Trial<'_>, order: &HappenedBefore, returns: &[usize], shown: &[OpId]) -> bool {
+    let log = trial.log;
+    let is_observer = |op: &OpId| trial.criterion.profile().observers.contains(&trial.events(*op)[0].f.as_str());
+    let (observers, others): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(is_observer);
+
+    let is_certain = |first: OpId, second: OpId| {
+        let skew = if order.has_one_clock([first, second]) { 0 } else { order.skew };
+        let earliest_end = log.op(second).end.saturating_sub(log.margin());
+
+        returns[first as usize] > returns[second as usize]
+            || log.op(first).client == log.op(second).client
+            || log.op(first).end.saturating_add(skew) < earliest_end
+            || order.precedes(first, second)
+    };
+    observers.iter().all(|first| others.iter().all(|second| is_certain(*first, *second)))
 }
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.

@@ -124,10 +124,12 @@ pub(super) fn polls<'h>(logs: &Logs<'h>, rules: LogRules, may_rewind: bool) -> O
                     continue;
                 };
                 let LastPoll { place: before, message: other, operation: first, is_reassigned, .. } = previous;
+                let is_rewound = is_reassigned && may_rewind;
+                let may_follow_gap = at == 0 && (place > before || is_rewound);
                 let (anomaly, how) = match place {
                     _ if (previous.resumes_from..=before + 1).contains(&place) => continue,
-                    0 if is_reassigned && may_rewind => continue,
-                    _ if place > before && at == 0 && lost_answers.explain_gap(&operation, key) => continue,
+                    0 if is_rewound => continue,
+                    _ if may_follow_gap && lost_answers.explain_gap(&operation, key) => continue,
                     _ if place > before => ("poll-skip", "what lies between them was skipped"),
                     _ => ("nonmonotonic-poll", "the log was not read forward"),
                 };

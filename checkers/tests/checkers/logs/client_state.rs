@@ -60,6 +60,17 @@ fn a_lost_answer_explains_a_late_first_message_or_a_gap_but_not_both() {
 }
 
 #[test]
+fn a_lost_answer_explains_a_gap_after_a_rewind() {
+    let rows = format!("{}a,ok,poll,{},12,13\n", four_messages(), quoted(&poll(&[0, 1, 2])));
+    let verdicts = ["fail", "info"].map(|outcome| {
+        let [keys, lost, after] = [json!(["k"]), json!([["poll"]]), poll(&[1])].each_ref().map(quoted);
+        let rewound = format!("a,ok,assign,{keys},20,21\na,{outcome},poll,{lost},30,31\na,ok,poll,{after},40,41\n");
+        verdict(&format!("process,type,f,value,start,end\n{rows}{rewound}"), "log", 0)
+    });
+    assert_eq!(verdicts, ["invalid", "valid"]);
+}
+
+#[test]
 fn a_lost_answer_explains_a_consumer_that_skips() {
     assert_eq!(going_on_with(&json!(["poll"]), &[2, 3]), ["invalid", "valid"]);
 }

@@ -45,7 +45,6 @@ fn a_holder_that_has_given_up_is_not_accused() {
         "a,info,prove,x,,4,50\na,ok,release,x,,5,6\n",
         "a,info,prove,x,,4,5\na,ok,release,x,,20,21\n",
         "a,fail,prove,x,,4,5\na,ok,prove,x,,6,7\na,ok,release,x,,8,9\n",
-        "a,ok,release,x,,4,5\na,ok,work,x,,6,7\n",
     ];
 
     for rows in table {
@@ -54,15 +53,53 @@ fn a_holder_that_has_given_up_is_not_accused() {
 }
 
 #[test]
-fn a_use_without_the_lock_leaves_the_verdict_unknown() {
+fn a_success_after_a_refusal_is_the_outcome_of_a_holder() {
+    let said = before_second_holder("a,fail,prove,x,,12,13\na,ok,work,x,,14,15\n");
+    assert_says(&said, "invalid", "after that a worked (line 4)");
+}
+
+#[test]
+fn a_use_without_the_lock_beside_another_client_leaves_the_verdict_unknown() {
     let table = [
         "a,ok,release,x,,4,5\na,ok,work,x,,6,20\n",
         "a,ok,release,x,,4,5\nc,ok,prove,x,,20,21\n",
+        "a,ok,release,x,,4,5\nc,ok,work,x,,6,8\nd,ok,work,x,,7,9\n",
+    ];
+
+    for rows in table {
+        assert_says(&before_second_holder(rows), "unknown", "while another client held or used it");
+    }
+}
+
+#[test]
+fn a_use_without_the_lock_is_noted_if_nobody_else_has_it() {
+    let table = [
+        "a,ok,release,x,,4,5\na,ok,work,x,,6,7\n",
+        "a,info,prove,x,,4,5\nrenamed,ok,prove,x,,6,7\n",
         "a,fail,prove,x,,4,5\nb,ok,release,x,,12,13\na,info,acquire,x,,14,15\na,ok,prove,x,,20,21\n",
     ];
 
     for rows in table {
-        assert_says(&before_second_holder(rows), "unknown", "without holding the lock");
+        assert_says(&before_second_holder(rows), "valid", "without holding the lock");
+    }
+}
+
+#[test]
+fn an_answer_may_have_come_before_a_grant_within_the_skew_or_the_resolution() {
+    for ending in ["fail,prove", "info,prove"] {
+        // With tokens in this order, the holder that ends is the later one.
+        for (first_token, second_token) in [(1, 2), (2, 1)] {
+            let is_invalid = |grant: u64, skew: u64| {
+                let rows = format!(
+                    "b,ok,acquire,{second_token},{grant},{grant}\na,ok,acquire,{first_token},1,2\na,{ending},,100,200\n"
+                );
+                let file = format!("process,type,f,value,start,end\n{rows}");
+                said(&judge(&[&file], &request(Some("holders"), skew))).starts_with("invalid")
+            };
+
+            let found = [is_invalid(199, 0), is_invalid(200, 0), is_invalid(160, 30), is_invalid(180, 30)];
+            assert_eq!(found, [true, false, true, false], "{ending}, {first_token}");
+        }
     }
 }
 

@@ -293,7 +293,7 @@ fn a_read_on_another_clock_may_have_come_before_a_write_of_its_client() {
     // Without versions, it takes both reads to contradict every order of the writes.
     let with_skew = |skew| after_two_writes("a,y,ok,read,2,40,45\na,x,ok,read,1,60,70\n", "read-your-writes", skew);
     assert_says(&with_skew(30), "invalid", "");
-    assert_says(&with_skew(40), "valid", "");
+    assert_says(&with_skew(40), "unknown", "an order that the times do not prove");
 }
 
 #[test]
