@@ -2,6 +2,8 @@
 
 use super::Assumption;
 use crate::checker::Checker;
+use crate::history::Event;
+use crate::holders;
 use crate::integrity::Shape;
 use crate::ladder::Level;
 use crate::model::Named;
@@ -21,8 +23,9 @@ pub(crate) struct Profile {
     /// True if it keeps the order of a [session](crate::history::Event::session), and assumes none among its calls that
     /// overlap. Other checkers that use the order of clients take those in the order in which they began.
     pub(crate) allows_overlaps: bool,
-    /// True if a violation may rest on one of the `observers` having returned before another operation returned.
-    pub(crate) compares_returns: bool,
+    /// Set if a violation is an overlap of the spans of two clients, each from the return of one of the `observers` to
+    /// a later operation. Given its completion, this tells if a span lasts until that returns, or only until its call.
+    pub(crate) span_lasts_until_return: Option<fn(&Event) -> bool>,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
     /// False if it takes all operations for those of one object, whatever their keys.
@@ -111,7 +114,7 @@ impl Profile {
             assumptions: &[],
             order: OrderUse::RealTime,
             allows_overlaps: false,
-            compares_returns: false,
+            span_lasts_until_return: None,
             needs_values: true,
             uses_keys: true,
             shows_all: false,
@@ -237,7 +240,10 @@ impl Checker {
             }
             Checker::Holders => {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
-                Profile { compares_returns: true, ..profile.using(OrderUse::Both).without_values().showing_all() }
+                Profile {
+                    span_lasts_until_return: Some(holders::lasts_until_return),
+                    ..profile.using(OrderUse::Both).without_values().showing_all()
+                }
             }
             Checker::Session => Profile {
                 others: Others::AllHarmless,

@@ -26,6 +26,7 @@ mod strays;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+pub(crate) use self::ownership::lasts_until_return;
 use self::ownership::{LockUsers, Ownership};
 use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, by_key};
@@ -121,8 +122,8 @@ struct Overlap<'h> {
     outcome: OverlapOutcome,
     /// The operation of the earlier holder that shows the outcome.
     last: Option<Operation<'h>>,
-    /// If the later holder got its answer first, its operation that shows that it still held the lock.
-    last_of_later: Option<Operation<'h>>,
+    /// The operations that show how long each held the lock.
+    ends: [Option<Operation<'h>>; 2],
 }
 
 /// Pairs each earlier holder with the first later one that overlaps; none if that takes until the deadline.
@@ -131,8 +132,8 @@ fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Opti
     let mut report = |earlier: usize, later: usize, now: usize| {
         let [earlier, later] = [earlier, later].map(|place| &ownerships[place]);
         let (outcome, last) = outcome(earlier, now);
-        let last_of_later = (later.begin() < now).then(|| later.uses_after(now).next().copied()).flatten();
-        overlaps.push(Overlap { earlier: earlier.acquisition, later: later.acquisition, outcome, last, last_of_later });
+        let ends = [earlier, later].map(|ownership| ownership.last_use_after(now));
+        overlaps.push(Overlap { earlier: earlier.acquisition, later: later.acquisition, outcome, last, ends });
     };
 
     // Current holders, by token and then by beginning; those of them without a later one yet; and the ends of all.
@@ -219,8 +220,8 @@ impl Overlap<'_> {
              unanswered: {unanswered}, idle: {silent})"
         );
 
-        let shown = [Some(self.earlier), Some(self.later), self.last, self.last_of_later];
-        Witness::of(key, reason, shown.into_iter().flatten())
+        let shown = [Some(self.earlier), Some(self.later), self.last];
+        Witness::of(key, reason, shown.into_iter().chain(self.ends).flatten())
     }
 }
 

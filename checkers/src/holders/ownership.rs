@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::by_number;
-use crate::history::{Operation, Outcome, Process};
+use crate::history::{Event, Kind, Operation, Outcome, Process};
 
 /// The position of an event that does not happen.
 const NEVER: usize = usize::MAX;
@@ -37,6 +37,12 @@ impl<'h> Ownership<'h> {
         self.stopped.min(self.given_up).max(self.used_until)
     }
 
+    /// Returns the use that ends it, or else its last one, unless that returned before a position.
+    pub(super) fn last_use_after(&self, position: usize) -> Option<Operation<'h>> {
+        let last = self.uses.iter().rfind(|operation| operation.call <= self.end())?;
+        last.ret.is_none_or(|ret| ret > position).then_some(*last)
+    }
+
     /// Returns its uses that returned after a position.
     pub(super) fn uses_after(&self, position: usize) -> impl Iterator<Item = &Operation<'h>> {
         let is_later = move |operation: &&Operation<'h>| operation.ret > Some(position);
@@ -46,13 +52,12 @@ impl<'h> Ownership<'h> {
     /// Takes the next call of its client.
     fn add(&mut self, operation: Operation<'h>) {
         match (operation.f(), operation.outcome()) {
-            // A client that asks for the lock again has accepted that it has lost it.
-            ("acquire", _) => {
-                if self.stopped < operation.call {
-                    self.given_up = self.stopped;
-                }
+            // After this, a success may belong to a new ownership whose grant was lost.
+            ("acquire", Outcome::Info) if self.stopped < operation.call => {
+                self.given_up = self.stopped;
                 return;
             }
+            ("acquire", _) => return,
             // The call may have been served while the client still waited for the lock.
             (_, Outcome::Fail | Outcome::Info) if operation.call < self.begin() => return,
             ("release", _) => self.given_up = operation.call,
@@ -70,9 +75,18 @@ impl<'h> Ownership<'h> {
     }
 }
 
-/// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.
+/// Returns true if a use shows a belief to hold the lock until it returns, and not only when it is called.
+pub(crate) fn lasts_until_return(completion: &Event) -> bool {
+    match completion.f.as_str() {
+        "release" => false,
+        "work" => true,
+        _ => completion.kind != Kind::Ok,
+    }
+}
+
+/// Returns the position up to which a use shows that belief.
 pub(super) fn used_until(operation: &Operation<'_>) -> usize {
-    operation.ret.filter(|_| operation.f() == "work").unwrap_or(operation.call)
+    operation.ret.filter(|_| operation.completion.is_some_and(lasts_until_return)).unwrap_or(operation.call)
 }
 
 /// All that clients have done with one lock.

@@ -4,6 +4,7 @@ use super::outcome::Outcome;
 use super::trial::Trial;
 use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
+use crate::history::Event;
 use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
@@ -12,6 +13,11 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
     let log = trial.log;
     let profile = trial.criterion.profile();
     if profile.order == OrderUse::Durations && order.skew > 0 && !order.has_one_clock(shown.iter().copied()) {
+        return false;
+    }
+
+    let span_rule = profile.span_lasts_until_return;
+    if span_rule.is_some_and(|lasts_until_return| !do_spans_overlap(trial, order, shown, lasts_until_return)) {
         return false;
     }
 
@@ -24,14 +30,11 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
         returns[op] = position;
     }
 
-    if profile.compares_returns && !are_returns_certain(trial, order, &returns, shown) {
-        return false;
-    }
-
     let is_certain = |first: OpId, second: OpId| {
         let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
         !is_claimed
             || !trial.uses_order_of(first, second)
+            || span_rule.is_some() && log.op(first).client != log.op(second).client
             || order.relation(first, second).is_some()
             || are_independent(trial, first, second)
             || order.precedes(first, second)
@@ -41,23 +44,30 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
     if profile.shows_all { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
 }
 
-/// Returns true if each observer among some operations has certainly returned before those others that return after it
-/// on a timeline, given the positions of the returns there.
-fn are_returns_certain(trial: &Trial<'_>, order: &HappenedBefore, returns: &[usize], shown: &[OpId]) -> bool {
+/// Returns true if each span of a counterexample has certainly begun before that of the other client ended.
+fn do_spans_overlap(
+    trial: &Trial<'_>,
+    order: &HappenedBefore,
+    shown: &[OpId],
+    lasts_until_return: fn(&Event) -> bool,
+) -> bool {
     let log = trial.log;
-    let is_observer = |op: &OpId| trial.criterion.profile().observers.contains(&trial.events(*op)[0].f.as_str());
-    let (observers, others): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(is_observer);
+    let is_beginning = |op: &OpId| trial.criterion.profile().observers.contains(&trial.events(*op)[0].f.as_str());
+    let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(is_beginning);
 
-    let is_certain = |first: OpId, second: OpId| {
-        let skew = if order.has_one_clock([first, second]) { 0 } else { order.skew };
-        let earliest_end = log.op(second).end.saturating_sub(log.margin());
+    let outlasts = |op: OpId, beginning: OpId| {
+        let skew = if order.has_one_clock([op, beginning]) { 0 } else { order.skew };
+        let earliest_return = log.op(op).end.saturating_sub(log.margin());
+        let returns_later = log.op(beginning).end.saturating_add(skew) < earliest_return;
 
-        returns[first as usize] > returns[second as usize]
-            || log.op(first).client == log.op(second).client
-            || log.op(first).end.saturating_add(skew) < earliest_end
-            || order.precedes(first, second)
+        returns_later && lasts_until_return(&trial.events(op)[1]) || order.precedes(beginning, op)
     };
-    observers.iter().all(|first| others.iter().all(|second| is_certain(*first, *second)))
+
+    // A span without a further operation never ends.
+    beginnings.iter().all(|beginning| {
+        let mut of_other = uses.iter().filter(|op| log.op(**op).client != log.op(*beginning).client).peekable();
+        of_other.peek().is_none() || of_other.any(|op| outlasts(*op, *beginning))
+    })
 }
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.

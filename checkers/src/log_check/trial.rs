@@ -103,8 +103,8 @@ impl Trial<'_> {
         let upper = self.on_timeline(&tight, bounds.share(share));
 
         let is_exact = order.skew == 0 && !order.has_edges() && !upper.is_withdrawn();
-        // Returns of the same time have no order, even by one clock.
-        if is_exact && !self.criterion.profile().compares_returns || upper.is_valid() {
+        // Spans may begin and end with returns of the same time, which have no order even by one clock.
+        if is_exact && self.criterion.profile().span_lasts_until_return.is_none() || upper.is_valid() {
             return upper;
         }
 

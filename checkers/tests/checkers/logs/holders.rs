@@ -1,6 +1,6 @@
 //! The model `holders`, for clients that go on after a timeout or have several calls pending.
 
-use super::{assert_says, of_keys, said};
+use super::{assert_says, of_keys, of_rows, said};
 use crate::common::logs::{judge, request};
 
 /// Judges a log in which `a` acquires, makes some calls, and `b` acquires from 10 to 11.
@@ -93,14 +93,39 @@ fn an_answer_may_have_come_before_a_grant_within_the_skew_or_the_resolution() {
                 let rows = format!(
                     "b,ok,acquire,{second_token},{grant},{grant}\na,ok,acquire,{first_token},1,2\na,{ending},,100,200\n"
                 );
-                let file = format!("process,type,f,value,start,end\n{rows}");
-                said(&judge(&[&file], &request(Some("holders"), skew))).starts_with("invalid")
+                of_rows(&rows, Some("holders"), skew).starts_with("invalid")
             };
 
             let found = [is_invalid(199, 0), is_invalid(200, 0), is_invalid(160, 30), is_invalid(180, 30)];
             assert_eq!(found, [true, false, true, false], "{ending}, {first_token}");
         }
     }
+}
+
+#[test]
+fn either_of_two_grants_within_the_skew_may_have_come_first() {
+    let rows = "a,ok,acquire,,1,101\nb,ok,acquire,,1,105\nb,ok,release,,106,107\na,ok,release,,501,502\n";
+    assert_says(&of_rows(rows, Some("holders"), 2), "invalid", "");
+    assert_says(&of_rows(rows, Some("holders"), 10), "valid", "");
+}
+
+#[test]
+fn a_use_within_the_skew_of_a_grant_does_not_hide_a_later_one() {
+    for later in ["work", "prove", "release"] {
+        let rows = format!("a,ok,acquire,,1,2\na,ok,work,,11,105\nb,ok,acquire,,51,101\na,ok,{later},,5001,5002\n");
+        assert_says(&of_rows(&rows, Some("holders"), 10), "invalid", "");
+    }
+}
+
+#[test]
+fn a_holder_that_falls_silent_after_a_use_still_holds() {
+    assert_says(&before_second_holder("a,ok,prove,x,,4,5\n"), "invalid", "did nothing more");
+}
+
+#[test]
+fn a_refused_acquisition_does_not_keep_a_holder_from_going_on() {
+    let rows = "a,info,prove,x,,4,5\na,fail,acquire,x,,6,7\na,ok,prove,x,,8,9\na,ok,release,x,,20,21\n";
+    assert_says(&before_second_holder(rows), "invalid", "");
 }
 
 #[test]
