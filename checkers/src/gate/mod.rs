@@ -22,7 +22,7 @@ use std::ops::ControlFlow;
 pub use assumptions::{Assumption, Assumptions};
 pub(crate) use canonical::Canonical;
 pub(crate) use census::Census;
-pub(crate) use profile::{ObjectKind, OrderUse, Profile};
+pub(crate) use profile::{ObjectKind, OrderUse, Profile, SpanEnd};
 pub use run::{RunGate, Scope};
 pub use time_jump::TimeJump;
 pub(crate) use time_jump::TimeWatch;

@@ -23,9 +23,9 @@ pub(crate) struct Profile {
     /// True if it keeps the order of a [session](crate::history::Event::session), and assumes none among its calls that
     /// overlap. Other checkers that use the order of clients take those in the order in which they began.
     pub(crate) allows_overlaps: bool,
-    /// Set if a violation is an overlap of the spans of two clients, each from the return of one of the `observers` to
-    /// a later operation. Given its completion, this tells if a span lasts until that returns, or only until its call.
-    pub(crate) span_lasts_until_return: Option<fn(&Event) -> bool>,
+    /// Set if a violation is an overlap of the spans of two clients, each of which begins when one of the `observers`
+    /// returns. It tells where a span ends, given the completion of the last operation that is shown of its client.
+    pub(crate) span_end: Option<fn(&Event) -> SpanEnd>,
     /// True if a history without any value cannot be wrong.
     pub(crate) needs_values: bool,
     /// False if it takes all operations for those of one object, whatever their keys.
@@ -56,6 +56,14 @@ pub(crate) enum ObjectKind {
     /// Data of any [`Shape`], which only the history shows.
     AnyShape,
     Other,
+}
+
+/// The event of an operation at which a span of its client ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SpanEnd {
+    AtCall,
+    AtReturn,
+    Never,
 }
 
 /// Operations that a checker does not check.
@@ -114,7 +122,7 @@ impl Profile {
             assumptions: &[],
             order: OrderUse::RealTime,
             allows_overlaps: false,
-            span_lasts_until_return: None,
+            span_end: None,
             needs_values: true,
             uses_keys: true,
             shows_all: false,
@@ -241,7 +249,7 @@ impl Checker {
             Checker::Holders => {
                 let profile = Profile::of(&["acquire", "prove", "work", "release"]).observed_by(&["acquire"]);
                 Profile {
-                    span_lasts_until_return: Some(holders::lasts_until_return),
+                    span_end: Some(holders::end_by),
                     ..profile.using(OrderUse::Both).without_values().showing_all()
                 }
             }

@@ -26,7 +26,7 @@ mod strays;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-pub(crate) use self::ownership::lasts_until_return;
+pub(crate) use self::ownership::end_by;
 use self::ownership::{LockUsers, Ownership};
 use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, by_key};
@@ -132,7 +132,7 @@ fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Opti
     let mut report = |earlier: usize, later: usize, now: usize| {
         let [earlier, later] = [earlier, later].map(|place| &ownerships[place]);
         let (outcome, last) = outcome(earlier, now);
-        let ends = [earlier, later].map(|ownership| ownership.last_use_after(now));
+        let ends = [earlier, later].map(Ownership::last_use);
         overlaps.push(Overlap { earlier: earlier.acquisition, later: later.acquisition, outcome, last, ends });
     };
 

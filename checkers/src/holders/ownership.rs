@@ -3,6 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::by_number;
+use crate::gate::SpanEnd;
 use crate::history::{Event, Kind, Operation, Outcome, Process};
 
 /// The position of an event that does not happen.
@@ -14,8 +15,10 @@ pub(super) struct Ownership<'h> {
     pub(super) token: Option<i64>,
     /// Proofs, work and the release, in their order.
     uses: Vec<Operation<'h>>,
-    /// The position at which its client was refused or gave up a call, unless it has used the lock since.
-    stopped: usize,
+    /// The position at which its client was refused, unless it has used the lock since.
+    refused: usize,
+    /// The position at which its client gave up a call, unless a later one has succeeded.
+    timed_out: usize,
     /// The position at which its client gave it up for good.
     given_up: usize,
     /// The position up to which its client has used it with success.
@@ -25,7 +28,15 @@ pub(super) struct Ownership<'h> {
 impl<'h> Ownership<'h> {
     fn new(acquisition: Operation<'h>) -> Ownership<'h> {
         let token = acquisition.completion.and_then(|completion| completion.value.as_i64());
-        Ownership { acquisition, token, uses: Vec::new(), stopped: NEVER, given_up: NEVER, used_until: 0 }
+        Ownership {
+            acquisition,
+            token,
+            uses: Vec::new(),
+            refused: NEVER,
+            timed_out: NEVER,
+            given_up: NEVER,
+            used_until: 0,
+        }
     }
 
     pub(super) fn begin(&self) -> usize {
@@ -34,13 +45,12 @@ impl<'h> Ownership<'h> {
 
     /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
     pub(super) fn end(&self) -> usize {
-        self.stopped.min(self.given_up).max(self.used_until)
+        self.refused.min(self.timed_out).min(self.given_up).max(self.used_until)
     }
 
-    /// Returns the use that ends it, or else its last one, unless that returned before a position.
-    pub(super) fn last_use_after(&self, position: usize) -> Option<Operation<'h>> {
-        let last = self.uses.iter().rfind(|operation| operation.call <= self.end())?;
-        last.ret.is_none_or(|ret| ret > position).then_some(*last)
+    /// Returns the use that ends it, or its last one if nothing does.
+    pub(super) fn last_use(&self) -> Option<Operation<'h>> {
+        self.uses.iter().rfind(|operation| operation.call <= self.end()).copied()
     }
 
     /// Returns its uses that returned after a position.
@@ -51,21 +61,24 @@ impl<'h> Ownership<'h> {
 
     /// Takes the next call of its client.
     fn add(&mut self, operation: Operation<'h>) {
+        let ret = operation.ret.unwrap_or(NEVER);
         match (operation.f(), operation.outcome()) {
             // After this, a success may belong to a new ownership whose grant was lost.
-            ("acquire", Outcome::Info) if self.stopped < operation.call => {
-                self.given_up = self.stopped;
+            ("acquire", Outcome::Info) => {
+                self.given_up = self.given_up.min(self.refused).min(self.timed_out);
                 return;
             }
             ("acquire", _) => return,
             // The call may have been served while the client still waited for the lock.
             (_, Outcome::Fail | Outcome::Info) if operation.call < self.begin() => return,
             ("release", _) => self.given_up = operation.call,
-            (_, Outcome::Fail | Outcome::Info) => self.stopped = self.stopped.min(operation.ret.unwrap_or(NEVER)),
+            (_, Outcome::Fail) => self.refused = self.refused.min(ret),
+            (_, Outcome::Info) => self.timed_out = self.timed_out.min(ret),
             ("prove" | "work", Outcome::Ok) => {
                 self.used_until = self.used_until.max(used_until(&operation));
-                if self.stopped < operation.call {
-                    self.stopped = NEVER;
+                self.timed_out = NEVER;
+                if self.refused < operation.call {
+                    self.refused = NEVER;
                 }
             }
             (_, Outcome::Ok) => {}
@@ -75,18 +88,18 @@ impl<'h> Ownership<'h> {
     }
 }
 
-/// Returns true if a use shows a belief to hold the lock until it returns, and not only when it is called.
-pub(crate) fn lasts_until_return(completion: &Event) -> bool {
-    match completion.f.as_str() {
-        "release" => false,
-        "work" => true,
-        _ => completion.kind != Kind::Ok,
-    }
+/// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.
+pub(super) fn used_until(operation: &Operation<'_>) -> usize {
+    operation.ret.filter(|_| operation.f() == "work").unwrap_or(operation.call)
 }
 
-/// Returns the position up to which a use shows that belief.
-pub(super) fn used_until(operation: &Operation<'_>) -> usize {
-    operation.ret.filter(|_| operation.completion.is_some_and(lasts_until_return)).unwrap_or(operation.call)
+/// Returns where an ownership ends, given the completion of its last use.
+pub(crate) fn end_by(completion: &Event) -> SpanEnd {
+    match (completion.f.as_str(), completion.kind) {
+        ("release", _) => SpanEnd::AtCall,
+        (_, Kind::Ok) => SpanEnd::Never,
+        _ => SpanEnd::AtReturn,
+    }
 }
 
 /// All that clients have done with one lock.

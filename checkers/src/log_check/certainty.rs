@@ -2,7 +2,7 @@
 
 use super::outcome::Outcome;
 use super::trial::Trial;
-use crate::gate::OrderUse;
+use crate::gate::{OrderUse, SpanEnd};
 use crate::graph::{HappenedBefore, NEVER, OpId};
 use crate::history::Event;
 use crate::history::log::{OperationLog, Timeline};
@@ -16,8 +16,9 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
         return false;
     }
 
-    let span_rule = profile.span_lasts_until_return;
-    if span_rule.is_some_and(|lasts_until_return| !do_spans_overlap(trial, order, shown, lasts_until_return)) {
+    // The order of two clients matters to spans only where those begin and end.
+    let has_spans = profile.span_end.is_some();
+    if profile.span_end.is_some_and(|span_end| !do_spans_overlap(trial, order, shown, span_end)) {
         return false;
     }
 
@@ -34,14 +35,14 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
         let is_claimed = returns[first as usize] < calls[second as usize] && order.interval(first).end != NEVER;
         !is_claimed
             || !trial.uses_order_of(first, second)
-            || span_rule.is_some() && log.op(first).client != log.op(second).client
+            || has_spans && log.op(first).client != log.op(second).client
             || order.relation(first, second).is_some()
             || are_independent(trial, first, second)
             || order.precedes(first, second)
     };
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
-    if profile.shows_all { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
+    if profile.shows_all && !has_spans { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
 }
 
 /// Returns true if each span of a counterexample has certainly begun before that of the other client ended.
@@ -49,24 +50,24 @@ fn do_spans_overlap(
     trial: &Trial<'_>,
     order: &HappenedBefore,
     shown: &[OpId],
-    lasts_until_return: fn(&Event) -> bool,
+    span_end: fn(&Event) -> SpanEnd,
 ) -> bool {
     let log = trial.log;
     let is_beginning = |op: &OpId| trial.criterion.profile().observers.contains(&trial.events(*op)[0].f.as_str());
     let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(is_beginning);
 
-    let outlasts = |op: OpId, beginning: OpId| {
-        let skew = if order.has_one_clock([op, beginning]) { 0 } else { order.skew };
-        let earliest_return = log.op(op).end.saturating_sub(log.margin());
-        let returns_later = log.op(beginning).end.saturating_add(skew) < earliest_return;
-
-        returns_later && lasts_until_return(&trial.events(op)[1]) || order.precedes(beginning, op)
+    let returns_first = |first: OpId, second: OpId| {
+        let skew = if order.has_one_clock([first, second]) { 0 } else { order.skew };
+        log.op(first).end.saturating_add(skew) < log.op(second).end.saturating_sub(log.margin())
     };
 
-    // A span without a further operation never ends.
-    beginnings.iter().all(|beginning| {
-        let mut of_other = uses.iter().filter(|op| log.op(**op).client != log.op(*beginning).client).peekable();
-        of_other.peek().is_none() || of_other.any(|op| outlasts(*op, *beginning))
+    beginnings.into_iter().all(|beginning| {
+        let last = uses.iter().copied().rfind(|op| log.op(*op).client != log.op(beginning).client);
+        last.is_none_or(|last| match span_end(&trial.events(last)[1]) {
+            SpanEnd::AtCall => order.precedes(beginning, last),
+            SpanEnd::AtReturn => returns_first(beginning, last) || order.precedes(beginning, last),
+            SpanEnd::Never => true,
+        })
     })
 }
 

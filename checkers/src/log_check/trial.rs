@@ -104,7 +104,7 @@ impl Trial<'_> {
 
         let is_exact = order.skew == 0 && !order.has_edges() && !upper.is_withdrawn();
         // Spans may begin and end with returns of the same time, which have no order even by one clock.
-        if is_exact && self.criterion.profile().span_lasts_until_return.is_none() || upper.is_valid() {
+        if is_exact && self.criterion.profile().span_end.is_none() || upper.is_valid() {
             return upper;
         }
 

@@ -1,6 +1,6 @@
 //! The model `holders`, for clients that go on after a timeout or have several calls pending.
 
-use super::{assert_says, of_keys, of_rows, said};
+use super::{assert_says, of_keys, of_rows, said, verdict};
 use crate::common::logs::{judge, request};
 
 /// Judges a log in which `a` acquires, makes some calls, and `b` acquires from 10 to 11.
@@ -119,7 +119,22 @@ fn a_use_within_the_skew_of_a_grant_does_not_hide_a_later_one() {
 
 #[test]
 fn a_holder_that_falls_silent_after_a_use_still_holds() {
-    assert_says(&before_second_holder("a,ok,prove,x,,4,5\n"), "invalid", "did nothing more");
+    for rows in ["a,ok,prove,x,,4,5\n", "a,ok,prove,x,,9,12\n"] {
+        assert_says(&before_second_holder(rows), "invalid", "did nothing more");
+    }
+}
+
+#[test]
+fn a_retry_in_the_tick_of_a_timeout_is_not_overlooked() {
+    assert_says(&before_second_holder("a,info,prove,x,,4,6\na,ok,prove,x,,6,7\n"), "unknown", "did nothing more");
+}
+
+#[test]
+fn a_release_on_another_clock_may_have_come_after_its_grant() {
+    let file = "process,clock,type,f,value,start,end\n\
+                a,n,ok,acquire,,21,22\na,m,ok,release,,11,12\nb,n,ok,acquire,,501,502\n";
+    let verdicts = [5, 30].map(|skew| verdict(file, "holders", skew));
+    assert!(verdicts[0] == "invalid" && verdicts[1] != "invalid", "{verdicts:?}");
 }
 
 #[test]
