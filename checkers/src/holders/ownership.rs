@@ -15,8 +15,8 @@ pub(super) struct Ownership<'h> {
     pub(super) token: Option<i64>,
     /// Proofs, work and the release, in their order.
     uses: Vec<Operation<'h>>,
-    /// The position at which its client was refused, unless it has used the lock since.
-    refused: usize,
+    /// The call of its client that was refused first, unless the client has used the lock since.
+    refusal: Option<Operation<'h>>,
     /// The position at which its client gave up a call, unless a later one has succeeded.
     timed_out: usize,
     /// The position at which its client gave it up for good.
@@ -32,7 +32,7 @@ impl<'h> Ownership<'h> {
             acquisition,
             token,
             uses: Vec::new(),
-            refused: NEVER,
+            refusal: None,
             timed_out: NEVER,
             given_up: NEVER,
             used_until: 0,
@@ -45,7 +45,12 @@ impl<'h> Ownership<'h> {
 
     /// Returns the position of the event at which it ends. A client of a log may give it up while it is still at work.
     pub(super) fn end(&self) -> usize {
-        self.refused.min(self.timed_out).min(self.given_up).max(self.used_until)
+        self.stop().min(self.given_up).max(self.used_until)
+    }
+
+    /// Returns the position at which its client was refused or gave up a call, and did not go on.
+    fn stop(&self) -> usize {
+        self.refusal.and_then(|refusal| refusal.ret).unwrap_or(NEVER).min(self.timed_out)
     }
 
     /// Returns the use that ends it, or its last one if nothing does.
@@ -61,31 +66,33 @@ impl<'h> Ownership<'h> {
 
     /// Takes the next call of its client.
     fn add(&mut self, operation: Operation<'h>) {
-        let ret = operation.ret.unwrap_or(NEVER);
         match (operation.f(), operation.outcome()) {
             // After this, a success may belong to a new ownership whose grant was lost.
             ("acquire", Outcome::Info) => {
-                self.given_up = self.given_up.min(self.refused).min(self.timed_out);
+                self.given_up = self.given_up.min(self.stop());
                 return;
             }
             ("acquire", _) => return,
             // The call may have been served while the client still waited for the lock.
             (_, Outcome::Fail | Outcome::Info) if operation.call < self.begin() => return,
             ("release", _) => self.given_up = operation.call,
-            (_, Outcome::Fail) => self.refused = self.refused.min(ret),
-            (_, Outcome::Info) => self.timed_out = self.timed_out.min(ret),
+            (_, Outcome::Fail) => self.refusal = self.refusal.filter(|it| it.ret < operation.ret).or(Some(operation)),
+            (_, Outcome::Info) => self.timed_out = self.timed_out.min(operation.ret.unwrap_or(NEVER)),
             ("prove" | "work", Outcome::Ok) => {
                 self.used_until = self.used_until.max(used_until(&operation));
                 self.timed_out = NEVER;
-                if self.refused < operation.call {
-                    self.refused = NEVER;
-                }
+                self.refusal.take_if(|refusal| may_follow(&operation, refusal));
             }
             (_, Outcome::Ok) => {}
         }
 
         self.uses.push(operation);
     }
+}
+
+/// Returns true if an operation was called after another had returned, or at the same time.
+fn may_follow(operation: &Operation<'_>, other: &Operation<'_>) -> bool {
+    other.ret < Some(operation.call) || other.completion.is_some_and(|answer| answer.time == operation.invoke.time)
 }
 
 /// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.

@@ -53,8 +53,7 @@ fn do_spans_overlap(
     span_end: fn(&Event) -> SpanEnd,
 ) -> bool {
     let log = trial.log;
-    let is_beginning = |op: &OpId| trial.criterion.profile().observers.contains(&trial.events(*op)[0].f.as_str());
-    let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(is_beginning);
+    let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(|op| begins_span(trial, *op));
 
     let returns_first = |first: OpId, second: OpId| {
         let skew = if order.has_one_clock([first, second]) { 0 } else { order.skew };
@@ -69,6 +68,24 @@ fn do_spans_overlap(
             SpanEnd::Never => true,
         })
     })
+}
+
+/// Returns true if a timeline lets a span begin later than the skew allows. Corrected clocks keep the known order of a
+/// return and a call, but offsets that drift may swap two returns.
+pub(super) fn delays_span(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeline<'_>) -> bool {
+    let log = trial.log;
+    let mut latest_return = i64::MIN;
+
+    trial.criterion.profile().span_end.is_some()
+        && timeline.returns().any(|op| {
+            let end = log.op(op).end;
+            latest_return = latest_return.max(end);
+            end.saturating_add(order.skew) < latest_return.saturating_sub(log.margin()) && begins_span(trial, op)
+        })
+}
+
+fn begins_span(trial: &Trial<'_>, op: OpId) -> bool {
+    trial.criterion.profile().observers.contains(&trial.events(op)[0].f.as_str())
 }
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.

@@ -189,6 +189,11 @@ impl<'l> Timeline<'l> {
         }
     }
 
+    /// Returns the operations in the order in which they return.
+    pub(crate) fn returns(&self) -> impl Iterator<Item = OpId> {
+        self.moments.iter().filter_map(|moment| if let Moment::Return(op) = moment { Some(*op) } else { None })
+    }
+
     /// Returns the session of the event at a position, unless that is its process.
     pub(super) fn session_at(&self, position: usize) -> Option<u64> {
         self.sessions.get(&self.op_at(position)?).copied()

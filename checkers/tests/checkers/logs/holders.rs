@@ -130,6 +130,19 @@ fn a_retry_in_the_tick_of_a_timeout_is_not_overlooked() {
 }
 
 #[test]
+fn a_retry_in_the_tick_of_a_refusal_is_not_overlooked() {
+    let rows = "a,fail,prove,x,,4,6\na,ok,prove,x,,6,7\na,fail,acquire,y,,30,35\na,fail,acquire,y,,31,36\n";
+    assert_says(&before_second_holder(rows), "unknown", "did nothing more");
+}
+
+#[test]
+fn drifting_offsets_do_not_explain_an_overlap_beyond_the_skew() {
+    let file = "process,type,f,value,start_ms,end_ms\nb,ok,acquire,,25,26\nb,fail,prove,,27,96\na,ok,acquire,,42,63\n\
+                a,ok,release,,66,87\nb,fail,prove,,93,109\nc,fail,acquire,,124,130\n";
+    assert_eq!(verdict(file, "holders", 30_000_000), "unknown");
+}
+
+#[test]
 fn a_release_on_another_clock_may_have_come_after_its_grant() {
     let file = "process,clock,type,f,value,start,end\n\
                 a,n,ok,acquire,,21,22\na,m,ok,release,,11,12\nb,n,ok,acquire,,501,502\n";
