@@ -200,6 +200,11 @@ impl Profile {
         matches!(self.objects, ObjectKind::Registers | ObjectKind::AnyShape)
     }
 
+    /// Returns true if a violation is an overlap of [spans](Profile::span_end).
+    pub(crate) fn has_spans(&self) -> bool {
+        self.span_end.is_some()
+    }
+
     /// Returns true if it compares the times of different clients.
     pub(crate) fn uses_real_time(&self) -> bool {
         !matches!(self.order, OrderUse::Nothing | OrderUse::Clients)

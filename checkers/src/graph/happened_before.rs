@@ -102,6 +102,11 @@ impl HappenedBefore {
         intervals.next().is_none_or(|first| intervals.all(|interval| interval.shares_clock(first)))
     }
 
+    /// Returns the most by which the clocks of two operations differ.
+    pub(crate) fn skew_between(&self, one: OpId, other: OpId) -> i64 {
+        if self.interval(one).shares_clock(self.interval(other)) { 0 } else { self.skew }
+    }
+
     /// Returns the operations from which an edge leads to this one, in the order of their numbers.
     pub(crate) fn sources(&self, op: OpId) -> &[OpId] {
         if (op as usize) < self.predecessors.node_count() { self.predecessors.neighbors_slice(op) } else { &[] }
@@ -109,10 +114,7 @@ impl HappenedBefore {
 
     /// Returns the reason why one operation comes before another, if the clocks or a single edge show that.
     pub(crate) fn relation(&self, first: OpId, second: OpId) -> Option<Relation> {
-        let earlier = self.interval(first);
-        let later = self.interval(second);
-        let margin = if earlier.shares_clock(later) { 0 } else { self.skew };
-        if earlier.end.saturating_add(margin) < later.start {
+        if self.interval(first).end.saturating_add(self.skew_between(first, second)) < self.interval(second).start {
             return Some(Relation::RealTime);
         }
 

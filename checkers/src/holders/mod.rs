@@ -53,20 +53,22 @@ pub fn check_within(history: &History, limit: Duration) -> Verdict {
 pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     let deadline = Instant::now().checked_add(limit);
 
+    let by_key = by_key(history.operations().to_vec());
+    let locks = Vec::from_iter(by_key.into_iter().map(|(key, operations)| (key, LockUsers::new(operations))));
+
     let mut acquired = 0;
     let mut overlaps = Vec::new();
     let mut stray_use = None;
     let mut contested_use = None;
-    for (key, operations) in by_key(history.operations().to_vec()) {
-        let users = LockUsers::new(operations);
+    for (key, users) in &locks {
         acquired += users.ownerships.len();
         stray_use = stray_use.or(users.strays.first().copied());
-        contested_use = contested_use.or_else(|| strays::contested(&users));
+        contested_use = contested_use.or_else(|| strays::contested(users));
 
         let Some(found) = self::overlaps(&users.ownerships, deadline) else {
             return Diagnosis::unknown(format!("out of time ({limit:?})"));
         };
-        overlaps.extend(found.into_iter().map(|overlap| (key.map(str::to_owned), overlap)));
+        overlaps.extend(found.into_iter().map(|overlap| (*key, overlap)));
     }
 
     let count = |outcome| overlaps.iter().filter(|(_, overlap)| overlap.outcome == outcome).count();
@@ -76,7 +78,7 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     match overlaps.iter().min_by_key(|(_, overlap)| overlap.outcome) {
         None if acquired == 0 => Diagnosis::unknown("no lock was acquired"),
         None => without_overlaps(stray_use, contested_use),
-        Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(key.as_deref(), acquired, counts)),
+        Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(*key, acquired, counts)),
     }
 }
 
@@ -117,23 +119,20 @@ impl OverlapOutcome {
 
 /// Two clients that believed to hold the lock at once.
 struct Overlap<'h> {
-    earlier: Operation<'h>,
-    later: Operation<'h>,
+    earlier: &'h Ownership<'h>,
+    later: &'h Ownership<'h>,
     outcome: OverlapOutcome,
     /// The operation of the earlier holder that shows the outcome.
     last: Option<Operation<'h>>,
-    /// The operations that show how long each held the lock.
-    ends: [Option<Operation<'h>>; 2],
 }
 
 /// Pairs each earlier holder with the first later one that overlaps; none if that takes until the deadline.
-fn overlaps<'h>(ownerships: &[Ownership<'h>], deadline: Option<Instant>) -> Option<Vec<Overlap<'h>>> {
+fn overlaps<'h>(ownerships: &'h [Ownership<'h>], deadline: Option<Instant>) -> Option<Vec<Overlap<'h>>> {
     let mut overlaps = Vec::new();
     let mut report = |earlier: usize, later: usize, now: usize| {
         let [earlier, later] = [earlier, later].map(|place| &ownerships[place]);
         let (outcome, last) = outcome(earlier, now);
-        let ends = [earlier, later].map(Ownership::last_use);
-        overlaps.push(Overlap { earlier: earlier.acquisition, later: later.acquisition, outcome, last, ends });
+        overlaps.push(Overlap { earlier, later, outcome, last });
     };
 
     // Current holders, by token and then by beginning; those of them without a later one yet; and the ends of all.
@@ -202,8 +201,8 @@ fn outcome<'h>(ownership: &Ownership<'h>, now: usize) -> (OverlapOutcome, Option
 
 impl Overlap<'_> {
     fn witness(&self, key: Option<&str>, acquired: usize, counts: [usize; 5]) -> Witness {
-        let earlier = describe(&self.earlier);
-        let later = describe(&self.later);
+        let earlier = describe(&self.earlier.acquisition);
+        let later = describe(&self.later.acquisition);
         let what = match self.outcome {
             OverlapOutcome::Served | OverlapOutcome::AtWork => "two holders at once",
             OverlapOutcome::FencedOff => "an expired holder was fenced off",
@@ -220,8 +219,10 @@ impl Overlap<'_> {
              unanswered: {unanswered}, idle: {silent})"
         );
 
-        let shown = [Some(self.earlier), Some(self.later), self.last];
-        Witness::of(key, reason, shown.into_iter().chain(self.ends).flatten())
+        // Their last uses show how long each held the lock.
+        let ends = [self.earlier, self.later].map(Ownership::last_use);
+        let shown = [Some(self.earlier.acquisition), Some(self.later.acquisition), self.last];
+        Witness::of(key, reason, shown.into_iter().chain(ends).flatten())
     }
 }
 

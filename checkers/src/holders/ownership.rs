@@ -90,9 +90,10 @@ impl<'h> Ownership<'h> {
     }
 }
 
-/// Returns true if an operation was called after another had returned, or at the same time.
+/// Returns true if an operation was called after another had returned, or may have been by the
+/// [written times](crate::history::log::EventTimes::AsWritten) of a log.
 fn may_follow(operation: &Operation<'_>, other: &Operation<'_>) -> bool {
-    other.ret < Some(operation.call) || other.completion.is_some_and(|answer| answer.time == operation.invoke.time)
+    other.ret < Some(operation.call) || other.completion.is_some_and(|answer| answer.time <= operation.invoke.time)
 }
 
 /// Returns the position up to which a successful use needs the lock. A proof may have taken effect at once.

@@ -1,10 +1,10 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
 use super::outcome::Outcome;
+use super::spans;
 use super::trial::Trial;
-use crate::gate::{OrderUse, SpanEnd};
+use crate::gate::OrderUse;
 use crate::graph::{HappenedBefore, NEVER, OpId};
-use crate::history::Event;
 use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
@@ -17,8 +17,8 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
     }
 
     // The order of two clients matters to spans only where those begin and end.
-    let has_spans = profile.span_end.is_some();
-    if profile.span_end.is_some_and(|span_end| !do_spans_overlap(trial, order, shown, span_end)) {
+    let has_spans = profile.has_spans();
+    if !spans::are_certain(trial, order, shown) {
         return false;
     }
 
@@ -43,49 +43,6 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
     if profile.shows_all && !has_spans { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
-}
-
-/// Returns true if each span of a counterexample has certainly begun before that of the other client ended.
-fn do_spans_overlap(
-    trial: &Trial<'_>,
-    order: &HappenedBefore,
-    shown: &[OpId],
-    span_end: fn(&Event) -> SpanEnd,
-) -> bool {
-    let log = trial.log;
-    let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(|op| begins_span(trial, *op));
-
-    let returns_first = |first: OpId, second: OpId| {
-        let skew = if order.has_one_clock([first, second]) { 0 } else { order.skew };
-        log.op(first).end.saturating_add(skew) < log.op(second).end.saturating_sub(log.margin())
-    };
-
-    beginnings.into_iter().all(|beginning| {
-        let last = uses.iter().copied().rfind(|op| log.op(*op).client != log.op(beginning).client);
-        last.is_none_or(|last| match span_end(&trial.events(last)[1]) {
-            SpanEnd::AtCall => order.precedes(beginning, last),
-            SpanEnd::AtReturn => returns_first(beginning, last) || order.precedes(beginning, last),
-            SpanEnd::Never => true,
-        })
-    })
-}
-
-/// Returns true if a timeline lets a span begin later than the skew allows. Corrected clocks keep the known order of a
-/// return and a call, but offsets that drift may swap two returns.
-pub(super) fn delays_span(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeline<'_>) -> bool {
-    let log = trial.log;
-    let mut latest_return = i64::MIN;
-
-    trial.criterion.profile().span_end.is_some()
-        && timeline.returns().any(|op| {
-            let end = log.op(op).end;
-            latest_return = latest_return.max(end);
-            end.saturating_add(order.skew) < latest_return.saturating_sub(log.margin()) && begins_span(trial, op)
-        })
-}
-
-fn begins_span(trial: &Trial<'_>, op: OpId) -> bool {
-    trial.criterion.profile().observers.contains(&trial.events(op)[0].f.as_str())
 }
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.

@@ -14,6 +14,7 @@ mod linearized;
 mod on_graph;
 mod outcome;
 mod skew;
+mod spans;
 mod trial;
 mod unlogged;
 mod wording;

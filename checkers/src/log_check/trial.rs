@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use super::clocks::{self, Solution, Times};
 use super::outcome::{Evidence, Outcome};
-use super::{certainty, unknown, wording};
+use super::{certainty, spans, unknown, wording};
 use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
 use crate::graph::{Bounds, HappenedBefore, OpId};
-use crate::history::log::{LogError, OperationLog, Timeline, WithSessions};
+use crate::history::log::{EventTimes, LogError, OperationLog, Timeline, WithSessions};
 use crate::history::{Event, History, Tape};
 use crate::judgement::{Judgement, Linearization};
 use crate::verify::Proof;
@@ -103,8 +103,7 @@ impl Trial<'_> {
         let upper = self.on_timeline(&tight, bounds.share(share));
 
         let is_exact = order.skew == 0 && !order.has_edges() && !upper.is_withdrawn();
-        // Spans may begin and end with returns of the same time, which have no order even by one clock.
-        if is_exact && self.criterion.profile().span_end.is_none() || upper.is_valid() {
+        if upper.is_valid() || is_exact && spans::are_certain(self, order, &upper.evidence.shown) {
             return upper;
         }
 
@@ -212,7 +211,8 @@ impl Trial<'_> {
             return self.on_tape(timeline, timeline, bounds);
         }
 
-        let outcome = self.on_tape(&WithSessions(timeline), timeline, bounds);
+        let times = if profile.has_spans() { EventTimes::AsWritten } else { EventTimes::OfTimeline };
+        let outcome = self.on_tape(&WithSessions { timeline, times }, timeline, bounds);
         if !outcome.is_invalid() || profile.allows_overlaps {
             return outcome;
         }

@@ -55,12 +55,22 @@ impl OperationLog {
             by_client[op.client as usize].push(node);
         }
 
-        let margins = (0..).map(|client| self.margins.get(&client).copied().unwrap_or(0));
+        let margins = (0..).map(|client| self.margin_of(client));
         margins.zip(by_client).filter(move |(margin, _)| is_wanted(*margin)).map(|(margin, nodes)| {
             let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node, margin)));
             calls.sort();
             (calls, margin)
         })
+    }
+
+    fn margin_of(&self, client: u32) -> i64 {
+        self.margins.get(&client).copied().unwrap_or(0)
+    }
+
+    /// Returns the start and the end of an operation without the margin by which those of its client were widened.
+    pub(super) fn written_times(&self, op: OpId) -> [i64; 2] {
+        let Call { start, end, .. } = self.call(op, self.margin_of(self.op(op).client));
+        [start, end]
     }
 
     fn call(&self, node: OpId, margin: i64) -> Call {

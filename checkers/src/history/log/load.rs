@@ -15,7 +15,7 @@ use super::store::{NONE, Part, renumbered};
 use super::table::{self, Extent, LogFile};
 use super::totals::Totals;
 use super::units::UnitGuess;
-use super::{Client, FileInfo, LogReading, OperationLog, RowPlace, Timeline, WithSessions, bodies};
+use super::{Client, EventTimes, FileInfo, LogReading, OperationLog, RowPlace, Timeline, WithSessions, bodies};
 use crate::history::csv::Rows;
 use crate::history::independent::Independent;
 use crate::history::{Event, ReadError, Tape, rules, text};
@@ -126,7 +126,8 @@ impl OperationLog {
     fn events(&self) -> Vec<Event> {
         let timeline = Timeline::tight(self, &self.happened_before(0));
         let timeline = timeline.unwrap_or_else(|_| Timeline::loose(self, self.ops(), 0));
-        WithSessions(&timeline).pick(&Vec::from_iter(0..timeline.len())).unwrap_or_default()
+        let with_sessions = WithSessions { timeline: &timeline, times: EventTimes::OfTimeline };
+        with_sessions.pick(&Vec::from_iter(0..timeline.len())).unwrap_or_default()
     }
 
     fn join(

@@ -44,7 +44,7 @@ use rustc_hash::FxHashMap;
 pub use load::LogError;
 pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
 pub use pattern::Pattern;
-pub(crate) use sessions::WithSessions;
+pub(crate) use sessions::{EventTimes, WithSessions};
 pub(crate) use store::NONE;
 pub use survey::{Survey, WrittenRow, lacks_column, written_rows};
 pub use table::{LogFile, Records};

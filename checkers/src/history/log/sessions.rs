@@ -5,13 +5,30 @@ use std::ops::ControlFlow;
 use super::Timeline;
 use crate::history::{Event, ReadError, SESSION, Tape};
 
+/// The times that events get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EventTimes {
+    /// These are widened by their resolution, and may be corrected by offsets.
+    OfTimeline,
+    /// These tell calls of a client that only touch from calls that overlap. The order of the events does not.
+    AsWritten,
+}
+
 /// The events of a timeline, each of which names its [session](Event::session) unless that is its process.
-pub(crate) struct WithSessions<'t>(pub(crate) &'t Timeline<'t>);
+pub(crate) struct WithSessions<'t> {
+    pub(crate) timeline: &'t Timeline<'t>,
+    pub(crate) times: EventTimes,
+}
 
 impl WithSessions<'_> {
-    fn label(&self, event: &mut Event) {
-        let session = self.0.session_at(event.index as usize);
+    fn amend(&self, event: &mut Event) {
+        let position = event.index as usize;
+        let session = self.timeline.session_at(position);
         event.extra.extend(session.map(|process| (SESSION.to_owned(), process.to_string())));
+
+        if self.times == EventTimes::AsWritten {
+            event.time = self.timeline.written_time_at(position).unwrap_or(event.time);
+        }
     }
 }
 
@@ -24,13 +41,13 @@ impl Tape for WithSessions<'_> {
     }
 
     fn play_while(&self, each: &mut dyn FnMut(&Event) -> ControlFlow<()>) -> Result<(), ReadError> {
-        self.0.play_amended(|event| self.label(event), each);
+        self.timeline.play_amended(|event| self.amend(event), each);
         Ok(())
     }
 
     fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
-        let mut events = self.0.pick(positions)?;
-        events.iter_mut().for_each(|event| self.label(event));
+        let mut events = self.timeline.pick(positions)?;
+        events.iter_mut().for_each(|event| self.amend(event));
         Ok(events)
     }
 }

@@ -199,6 +199,13 @@ impl<'l> Timeline<'l> {
         self.sessions.get(&self.op_at(position)?).copied()
     }
 
+    /// Returns the time of the event at a position before it was widened or corrected, unless it is the nemesis's.
+    pub(super) fn written_time_at(&self, position: usize) -> Option<u64> {
+        let [start, end] = self.log.written_times(self.op_at(position)?);
+        let time = if matches!(self.moments[position], Moment::Return(_)) { end } else { start };
+        Some(time.max(0).unsigned_abs())
+    }
+
     /// Returns the positions of the calls and completions of some operations, which are in increasing order.
     pub(crate) fn positions(&self, ops: &[OpId]) -> Vec<usize> {
         (0..self.moments.len()).filter(|at| self.op_at(*at).is_some_and(|op| ops.binary_search(&op).is_ok())).collect()

@@ -18,8 +18,8 @@ use crate::gate::OrderUse;
 use crate::graph::{Bounds, OpId};
 use crate::history::log::Timeline;
 use crate::ladder::Level;
-use crate::log_check::certainty;
 use crate::log_check::outcome::Outcome;
+use crate::log_check::spans;
 use crate::log_check::trial::Trial;
 
 /// The number of operations that are checked first.
@@ -221,7 +221,7 @@ impl Solver<'_> {
         let timeline = Timeline::corrected(trial.log, times.order, &correction);
 
         let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds);
-        if outcome.is_valid() && certainty::delays_span(trial, times.order, &timeline) {
+        if outcome.is_valid() && spans::is_any_delayed(trial, times.order, &timeline) {
             Err(Solution::None)
         } else if outcome.is_valid() {
             let outcome = if trial.verifies { trial.on_timeline(&timeline, self.bounds) } else { outcome };

@@ -1,7 +1,6 @@
 //! The model `holders`, for clients that go on after a timeout or have several calls pending.
 
-use super::{assert_says, of_keys, of_rows, said, verdict};
-use crate::common::logs::{judge, request};
+use super::{assert_says, of_keys, of_rows, verdict};
 
 /// Judges a log in which `a` acquires, makes some calls, and `b` acquires from 10 to 11.
 fn before_second_holder(rows: &str) -> String {
@@ -12,20 +11,22 @@ fn before_second_holder(rows: &str) -> String {
 fn no_overlapping_call_ends_a_belief_that_may_go_on() {
     let table = [
         // Another lock is acquired while a proof is pending.
-        "a,fail,prove,x,,4,20\na,ok,acquire,y,,5,6\n",
+        ("a,fail,prove,x,,4,20\na,ok,acquire,y,,5,6\n", "was fenced off"),
         // The refusal came before the lock was granted.
-        "a,fail,prove,x,,1,2\na,ok,prove,x,,28,29\n",
+        ("a,fail,prove,x,,1,2\na,ok,prove,x,,28,29\n", "two holders at once"),
         // Work goes on beside another call.
-        "a,ok,work,x,,4,20\na,ok,release,x,,5,6\n",
-        "a,ok,work,x,,4,20\na,fail,prove,x,,5,6\n",
-        "a,ok,work,x,,4,20\na,info,prove,x,,5,6\n",
+        ("a,ok,work,x,,4,20\na,ok,release,x,,5,6\n", "two holders at once"),
+        ("a,ok,work,x,,4,20\na,fail,prove,x,,5,6\n", "two holders at once"),
+        ("a,ok,work,x,,4,20\na,info,prove,x,,5,6\n", "two holders at once"),
         // Work began before a refusal arrived, or before the lock was granted.
-        "a,fail,prove,x,,4,6\na,ok,work,x,,5,20\n",
-        "a,ok,work,x,,2,20\na,ok,release,x,,4,5\n",
+        ("a,fail,prove,x,,4,6\na,ok,work,x,,5,20\n", "two holders at once"),
+        ("a,ok,work,x,,2,20\na,ok,release,x,,4,5\n", "two holders at once"),
     ];
 
-    for rows in table {
-        assert_says(&before_second_holder(rows), "unknown", "several calls pending at once");
+    for (rows, outcome) in table {
+        let said = before_second_holder(rows);
+        assert_says(&said, "unknown", "several calls pending at once");
+        assert_says(&said, "unknown", outcome);
     }
 }
 
@@ -129,10 +130,38 @@ fn a_retry_in_the_tick_of_a_timeout_is_not_overlooked() {
     assert_says(&before_second_holder("a,info,prove,x,,4,6\na,ok,prove,x,,6,7\n"), "unknown", "did nothing more");
 }
 
+/// Returns the verdicts on a holder that is refused at 21 and succeeds from `retry` on, and whose earlier calls overlap.
+/// They are for several ways to write times, each without and with a skew.
+fn retrying_at(retry: u64) -> Vec<&'static str> {
+    let calls = [
+        ("a,ok,acquire", 1, 2),
+        ("a,ok,prove", 5, 8),
+        ("a,ok,prove", 6, 9),
+        ("a,fail,prove", 10, 21),
+        ("a,ok,work", retry, 30),
+        ("b,ok,acquire", 100, 101),
+    ];
+    let file = |columns: &str, times: fn(u64, u64) -> String| {
+        let rows = calls.map(|(call, start, end)| format!("{call},{}\n", times(start, end)));
+        format!("process,type,f,{columns}\n{}", rows.concat())
+    };
+
+    let files = [
+        file("start_ns,end_ns", |start, end| format!("{start},{end}")),
+        file("start_ms,end_ms", |start, end| format!("{start},{end}")),
+        file("start_ms,duration", |start, end| format!("{start},{}ms", end - start)),
+    ];
+    files.iter().flat_map(|file| [0, 3].map(|skew| verdict(file, "holders", skew))).collect()
+}
+
 #[test]
 fn a_retry_in_the_tick_of_a_refusal_is_not_overlooked() {
-    let rows = "a,fail,prove,x,,4,6\na,ok,prove,x,,6,7\na,fail,acquire,y,,30,35\na,fail,acquire,y,,31,36\n";
-    assert_says(&before_second_holder(rows), "unknown", "did nothing more");
+    assert_eq!(retrying_at(21), ["unknown"; 6]);
+}
+
+#[test]
+fn work_that_began_before_a_refusal_does_not_renew_the_belief() {
+    assert_eq!(retrying_at(20), ["valid"; 6]);
 }
 
 #[test]
@@ -160,7 +189,7 @@ fn a_refused_acquisition_does_not_keep_a_holder_from_going_on() {
 fn offsets_that_move_work_behind_its_release_prove_nothing() {
     let file = "process,clock,type,f,value,start,end\n\
                 a,n,ok,acquire,,11,21\na,m,ok,work,,23,201\na,n,ok,release,,41,51\nb,n,ok,acquire,,61,71\n";
-    assert_says(&said(&judge(&[file], &request(Some("holders"), 30))), "unknown", "");
+    assert_eq!(verdict(file, "holders", 30), "unknown");
 }
 
 #[test]
