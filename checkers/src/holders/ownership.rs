@@ -1,5 +1,7 @@
 //! The times in which clients believe to hold a lock.
 
+use std::collections::BTreeMap;
+
 use rustc_hash::FxHashMap;
 
 use crate::by_number;
@@ -15,8 +17,8 @@ pub(super) struct Ownership<'h> {
     pub(super) token: Option<i64>,
     /// Proofs, work and the release, in their order.
     uses: Vec<Operation<'h>>,
-    /// The call of its client that was refused first, unless the client has used the lock since.
-    refusal: Option<Operation<'h>>,
+    /// The refusals after which its client has not used the lock, by their positions.
+    refusals: BTreeMap<usize, Operation<'h>>,
     /// The position at which its client gave up a call, unless a later one has succeeded.
     timed_out: usize,
     /// The position at which its client gave it up for good.
@@ -32,7 +34,7 @@ impl<'h> Ownership<'h> {
             acquisition,
             token,
             uses: Vec::new(),
-            refusal: None,
+            refusals: BTreeMap::new(),
             timed_out: NEVER,
             given_up: NEVER,
             used_until: 0,
@@ -50,7 +52,7 @@ impl<'h> Ownership<'h> {
 
     /// Returns the position at which its client was refused or gave up a call, and did not go on.
     fn stop(&self) -> usize {
-        self.refusal.and_then(|refusal| refusal.ret).unwrap_or(NEVER).min(self.timed_out)
+        self.refusals.keys().next().copied().unwrap_or(NEVER).min(self.timed_out)
     }
 
     /// Returns the use that ends it, or its last one if nothing does.
@@ -76,12 +78,14 @@ impl<'h> Ownership<'h> {
             // The call may have been served while the client still waited for the lock.
             (_, Outcome::Fail | Outcome::Info) if operation.call < self.begin() => return,
             ("release", _) => self.given_up = operation.call,
-            (_, Outcome::Fail) => self.refusal = self.refusal.filter(|it| it.ret < operation.ret).or(Some(operation)),
+            (_, Outcome::Fail) => self.refusals.extend(operation.ret.map(|ret| (ret, operation))),
             (_, Outcome::Info) => self.timed_out = self.timed_out.min(operation.ret.unwrap_or(NEVER)),
             ("prove" | "work", Outcome::Ok) => {
                 self.used_until = self.used_until.max(used_until(&operation));
                 self.timed_out = NEVER;
-                self.refusal.take_if(|refusal| may_follow(&operation, refusal));
+                while let Some(refusal) = self.refusals.first_entry().filter(|it| may_follow(&operation, it.get())) {
+                    refusal.remove();
+                }
             }
             (_, Outcome::Ok) => {}
         }
@@ -91,7 +95,7 @@ impl<'h> Ownership<'h> {
 }
 
 /// Returns true if an operation was called after another had returned, or may have been by the
-/// [written times](crate::history::log::EventTimes::AsWritten) of a log.
+/// [times](crate::history::log::EventTimes::WithLeeway) of a log.
 fn may_follow(operation: &Operation<'_>, other: &Operation<'_>) -> bool {
     other.ret < Some(operation.call) || other.completion.is_some_and(|answer| answer.time <= operation.invoke.time)
 }

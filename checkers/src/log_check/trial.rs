@@ -211,7 +211,7 @@ impl Trial<'_> {
             return self.on_tape(timeline, timeline, bounds);
         }
 
-        let times = if profile.has_spans() { EventTimes::AsWritten } else { EventTimes::OfTimeline };
+        let times = if profile.has_spans() { EventTimes::WithLeeway } else { EventTimes::OfTimeline };
         let outcome = self.on_tape(&WithSessions { timeline, times }, timeline, bounds);
         if !outcome.is_invalid() || profile.allows_overlaps {
             return outcome;

@@ -9,7 +9,7 @@
 use rustc_hash::FxHashMap;
 
 use super::mapping::{Field, Mapping, TimeUnit};
-use super::resolution::MARGIN;
+use super::resolution::{LEEWAY, MARGIN};
 use super::table::{Columns, TableKind};
 use super::times::unit_of_column;
 use crate::history::{USED_EXTRAS, clients};
@@ -27,6 +27,8 @@ pub(super) struct Binding {
     pub(super) client_names: Option<usize>,
     /// The column with the time by which a conversion has widened an operation.
     pub(super) margins: Option<usize>,
+    /// The column with the leeway that a conversion has found for a client.
+    pub(super) leeways: Option<usize>,
     /// The columns that the rules of the mapping name.
     pub(super) of_rules: FxHashMap<String, usize>,
     /// The columns that have the name of a field, and that the mapping keeps from standing for it.
@@ -82,6 +84,7 @@ impl Binding {
         let by_name = |name| columns.get_index_of(name).filter(|_| !mapping.only_named_columns);
         binding.client_names = by_name(clients::NAME);
         binding.margins = by_name(MARGIN);
+        binding.leeways = by_name(LEEWAY);
         binding.add_others(columns, mapping);
         binding
     }
@@ -94,7 +97,7 @@ impl Binding {
             let mut named = mapping.field_columns().chain(mapping.rule_columns());
             Field::ALL.iter().any(is_field)
                 || named.any(|name| name == column || is(name))
-                || [clients::NAME, MARGIN].contains(&column)
+                || [clients::NAME, MARGIN, LEEWAY].contains(&column)
         };
         self.width == 0 || (self.width..columns.len()).any(|at| may_count(&columns[at]))
     }
@@ -138,7 +141,7 @@ impl Binding {
     fn has_meaning(&self, at: usize) -> bool {
         self.places.contains(&Some(at))
             || self.extras.contains(&at)
-            || [self.client_names, self.margins].contains(&Some(at))
+            || [self.client_names, self.margins, self.leeways].contains(&Some(at))
     }
 }
 

@@ -55,7 +55,7 @@ impl OperationLog {
             by_client[op.client as usize].push(node);
         }
 
-        let margins = (0..).map(|client| self.margin_of(client));
+        let margins = (0..).map(|client| self.widening(client).margin);
         margins.zip(by_client).filter(move |(margin, _)| is_wanted(*margin)).map(|(margin, nodes)| {
             let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node, margin)));
             calls.sort();
@@ -63,14 +63,10 @@ impl OperationLog {
         })
     }
 
-    fn margin_of(&self, client: u32) -> i64 {
-        self.margins.get(&client).copied().unwrap_or(0)
-    }
-
-    /// Returns the start and the end of an operation without the margin by which those of its client were widened.
-    pub(super) fn written_times(&self, op: OpId) -> [i64; 2] {
-        let Call { start, end, .. } = self.call(op, self.margin_of(self.op(op).client));
-        [start, end]
+    /// Returns the earliest start that a call of the same client can have if it has waited for this operation.
+    pub(super) fn earliest_next_start(&self, node: OpId) -> i64 {
+        let op = self.node(node);
+        op.start.max(op.end.saturating_sub(self.widening(op.client).leeway))
     }
 
     fn call(&self, node: OpId, margin: i64) -> Call {
@@ -142,7 +138,7 @@ impl OperationLog {
                 // The other order has to be impossible, whether the starts or the ends were written.
                 let are_apart =
                     later.end - earlier.start >= margin || earlier.start < later.start && earlier.end < later.end;
-                if earlier.end <= later.start
+                if self.earliest_next_start(earlier.node) <= later.start
                     && are_apart
                     && self.node(earlier.node).clock == self.node(later.node).clock
                 {

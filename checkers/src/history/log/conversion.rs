@@ -1,8 +1,8 @@
 //! Writes a log as a history of events, with all that is needed to judge it in the same way without its mapping.
 //!
-//! A converted log keeps its order in the fields `clock`, `time-resolution` and `time-margin`, and in a failed
-//! operation `ignore` for each row that only passes a cause on. A column that the mapping switches off gets the prefix
-//! `unused-`.
+//! A converted log keeps its order in the fields `clock`, `time-resolution`, `time-margin` and `time-leeway`, and in a
+//! failed operation `ignore` for each row that only passes a cause on. A column that the mapping switches off gets the
+//! prefix `unused-`.
 
 use std::io::{self, Write};
 
@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use super::details::{self, Detail};
 use super::mapping::{Field, IGNORE};
 use super::relays::Relay;
-use super::resolution::MARGIN;
+use super::resolution::{LEEWAY, MARGIN, Widening};
 use super::store::{LoggedOp, NONE};
 use super::{OperationLog, Timeline};
 use crate::graph::OpId;
@@ -78,10 +78,12 @@ impl Converted<'_> {
     /// Adds what the log knows about the clock and the client of an event.
     fn describe(&self, op: &LoggedOp, event: &mut Event) {
         let clock = Some(self.log.store.clocks.name(op.clock)).filter(|name| !name.is_empty());
+        let Widening { margin, leeway } = self.log.widening(op.client);
         let fields = [
             (Field::Clock.to_string(), clock.map(str::to_owned)),
             (clients::NAME.to_owned(), (op.client == NONE).then(|| NO_CLIENT.to_owned())),
-            (MARGIN.to_owned(), self.log.margins.get(&op.client).map(i64::to_string)),
+            (MARGIN.to_owned(), (margin > 0).then(|| margin.to_string())),
+            (LEEWAY.to_owned(), (leeway != margin).then(|| leeway.to_string())),
         ];
 
         for (name, text) in fields {

@@ -5,7 +5,7 @@ use super::binding::Binding;
 use super::details::{Detail, pack, pack_extra};
 use super::file_contents::FileContents;
 use super::mapping::{Field, IGNORE, Status, name_if_absent};
-use super::resolution::Timing;
+use super::resolution::{Timing, Widening};
 use super::row::{MappedRow, RowInterval};
 use super::store::{LoggedOp, NONE, Part};
 use super::table::{TableKind, TableRow};
@@ -245,8 +245,11 @@ impl Collector {
             op.timing = Timing::WithEnd;
         }
 
-        if let Some(margin) = mapped.binding.margins.and_then(|at| text::natural(&mapped.row.text(at))) {
-            self.contents.margins.insert(op.client, i64::try_from(margin).unwrap_or(LATEST));
+        let nanoseconds =
+            |at: usize| text::natural(&mapped.row.text(at)).map(|it| it.min(LATEST.unsigned_abs()) as i64);
+        if let Some(margin) = mapped.binding.margins.and_then(nanoseconds) {
+            let leeway = mapped.binding.leeways.and_then(nanoseconds).unwrap_or(margin);
+            self.contents.widenings.insert(op.client, Widening { margin, leeway });
         }
 
         let id = self.contents.add_causes(mapped);

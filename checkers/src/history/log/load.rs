@@ -239,7 +239,7 @@ impl OperationLog {
         totals.file_notes.extend(contents.unlogged.note(&name));
         totals.bodies.push((name.clone(), contents.bodies));
 
-        self.margins.extend(contents.margins.iter().map(|(client, margin)| (renumbered(*client, &clients), *margin)));
+        self.widenings.extend(contents.widenings.iter().map(|(client, it)| (renumbered(*client, &clients), *it)));
         self.time_jump = self.time_jump.or(contents.time_watch.jump().map(|jump| RowPlace { file, line: jump.index }));
         self.has_conditional_writes |= contents.conditional_writes > 0;
         self.has_unlogged_writes |= contents.has_unlogged_writes();

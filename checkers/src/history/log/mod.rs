@@ -100,8 +100,8 @@ pub struct OperationLog {
     unit_guess: Option<UnitGuess>,
     /// The finest [resolution] of its times.
     tick: i64,
-    /// For each client, the most by which one of its operations was widened.
-    margins: FxHashMap<u32, i64>,
+    /// For each client whose operations were widened, by how much.
+    widenings: FxHashMap<u32, resolution::Widening>,
     /// As [`Mapping::sequential_clients`].
     sequential_clients: Option<bool>,
     /// True if the doubtful [order of clients](client_order) counts.

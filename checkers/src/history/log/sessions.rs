@@ -10,8 +10,9 @@ use crate::history::{Event, ReadError, SESSION, Tape};
 pub(crate) enum EventTimes {
     /// These are widened by their resolution, and may be corrected by offsets.
     OfTimeline,
-    /// These tell calls of a client that only touch from calls that overlap. The order of the events does not.
-    AsWritten,
+    /// These are not corrected, and a return is no later than any call of its client that may have waited for it. So
+    /// they tell calls that only seem to overlap from those that do, which the order of the events cannot.
+    WithLeeway,
 }
 
 /// The events of a timeline, each of which names its [session](Event::session) unless that is its process.
@@ -26,8 +27,8 @@ impl WithSessions<'_> {
         let session = self.timeline.session_at(position);
         event.extra.extend(session.map(|process| (SESSION.to_owned(), process.to_string())));
 
-        if self.times == EventTimes::AsWritten {
-            event.time = self.timeline.written_time_at(position).unwrap_or(event.time);
+        if self.times == EventTimes::WithLeeway {
+            event.time = self.timeline.time_with_leeway(position).unwrap_or(event.time);
         }
     }
 }

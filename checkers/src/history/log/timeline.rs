@@ -199,10 +199,14 @@ impl<'l> Timeline<'l> {
         self.sessions.get(&self.op_at(position)?).copied()
     }
 
-    /// Returns the time of the event at a position before it was widened or corrected, unless it is the nemesis's.
-    pub(super) fn written_time_at(&self, position: usize) -> Option<u64> {
-        let [start, end] = self.log.written_times(self.op_at(position)?);
-        let time = if matches!(self.moments[position], Moment::Return(_)) { end } else { start };
+    /// Returns the time [with leeway](super::EventTimes::WithLeeway) of the event at a position, unless it is the
+    /// nemesis's.
+    pub(super) fn time_with_leeway(&self, position: usize) -> Option<u64> {
+        let time = match self.moments[position] {
+            Moment::Call(op) | Moment::LateCall(op) => self.log.op(op).start,
+            Moment::Return(op) => self.log.earliest_next_start(op),
+            Moment::Nemesis(_) => return None,
+        };
         Some(time.max(0).unsigned_abs())
     }
 

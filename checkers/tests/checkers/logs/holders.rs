@@ -150,18 +150,27 @@ fn retrying_at(retry: u64) -> Vec<&'static str> {
         file("start_ns,end_ns", |start, end| format!("{start},{end}")),
         file("start_ms,end_ms", |start, end| format!("{start},{end}")),
         file("start_ms,duration", |start, end| format!("{start},{}ms", end - start)),
+        file("start_ms,duration", |start, end| format!("{start},{}.3ms", end - start)),
     ];
     files.iter().flat_map(|file| [0, 3].map(|skew| verdict(file, "holders", skew))).collect()
 }
 
 #[test]
 fn a_retry_in_the_tick_of_a_refusal_is_not_overlooked() {
-    assert_eq!(retrying_at(21), ["unknown"; 6]);
+    assert_eq!(retrying_at(21), ["unknown"; 8]);
 }
 
 #[test]
 fn work_that_began_before_a_refusal_does_not_renew_the_belief() {
-    assert_eq!(retrying_at(20), ["valid"; 6]);
+    assert_eq!(retrying_at(20), ["valid"; 8]);
+}
+
+#[test]
+fn a_success_between_two_refusals_does_not_undo_the_second() {
+    for start in [6, 7] {
+        let rows = format!("a,fail,prove,x,,4,6\na,fail,prove,x,,5,9\na,ok,prove,x,,{start},8\n");
+        assert_says(&before_second_holder(&rows), "valid", "");
+    }
 }
 
 #[test]

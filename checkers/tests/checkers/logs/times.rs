@@ -1,10 +1,11 @@
 //! What a written time means.
 
+use grudge_checkers::history::Format;
 use grudge_checkers::log_check;
 use serde_json::{Value, json};
 
 use super::{assert_says, mapped, said};
-use crate::common::logs::{read_with, request};
+use crate::common::logs::{converted, read_with, request};
 
 /// Judges a read that begins at 0 ms and takes 1 ms, and a later write of its value.
 fn read_before_write(client: &str, start: u64, mut mapping: Value) -> String {
@@ -80,6 +81,41 @@ fn a_call_of_no_duration_follows_the_one_before_it() {
     let file =
         "process,type,f,value,start_ms,duration\na,ok,write,1,100,1ms\na,ok,write,2,200,5ms\na,ok,read,1,205,0ms\n";
     assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 4");
+}
+
+/// Returns the verdicts on the files of a client that waits for its answers, before and after they are converted.
+fn of_waiting_client(files: &[&str], columns: &Value) -> [String; 2] {
+    let mapping = json!({ "sequential-clients": true, "shared-clients": true, "clocks": "client", "columns": columns });
+    let converted = converted(files, mapping.clone(), Format::Csv);
+    [mapped(files, mapping, 0), mapped(&[&converted], json!({}), 0)]
+}
+
+#[test]
+fn a_call_follows_one_whose_fine_duration_reaches_into_the_tick_of_its_start() {
+    for (field, write, read) in [("start", 5, 10), ("end", 10, 12)] {
+        let file =
+            format!("process,type,f,value,at_ms,duration\na,ok,write,1,{write},5.3ms\na,ok,read,,{read},2.4ms\n");
+        for said in of_waiting_client(&[&file], &json!({ field: "at_ms" })) {
+            assert_says(&said, "invalid", "a read null");
+        }
+    }
+}
+
+#[test]
+fn a_coarse_duration_does_not_order_calls_that_are_seen_to_overlap() {
+    let file = "process,type,f,value,start_ms,duration\na,ok,write,1,5.5,5ms\na,ok,read,,10.1,2ms\n";
+    for said in of_waiting_client(&[file], &json!({})) {
+        assert_says(&said, "valid", "");
+    }
+}
+
+#[test]
+fn a_coarse_file_does_not_order_calls_that_a_fine_one_shows_to_overlap() {
+    let fine = "process,type,f,value,start_us,end_us\na,ok,write,1,5001,10901\na,ok,read,,10101,12001\n";
+    let coarse = "process,type,f,value,start_ms,end_ms\na,ok,read,1,300,301\n";
+    for said in of_waiting_client(&[fine, coarse], &json!({})) {
+        assert_says(&said, "valid", "");
+    }
 }
 
 #[test]
