@@ -9,9 +9,9 @@
 use rustc_hash::FxHashMap;
 
 use super::mapping::{Field, Mapping, TimeUnit};
-use super::resolution::{LEEWAY, MARGIN};
 use super::table::{Columns, TableKind};
 use super::times::unit_of_column;
+use super::widening::{LEEWAY, MARGIN};
 use crate::history::{USED_EXTRAS, clients};
 
 /// The columns of Grudge's exports that only describe the run.
@@ -27,7 +27,7 @@ pub(super) struct Binding {
     pub(super) client_names: Option<usize>,
     /// The column with the time by which a conversion has widened an operation.
     pub(super) margins: Option<usize>,
-    /// The column with the leeway that a conversion has found for a client.
+    /// The column with the leeway of a converted operation.
     pub(super) leeways: Option<usize>,
     /// The columns that the rules of the mapping name.
     pub(super) of_rules: FxHashMap<String, usize>,

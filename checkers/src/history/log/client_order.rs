@@ -6,6 +6,7 @@
 use super::OperationLog;
 use super::store::NONE;
 use super::times::LATEST;
+use super::widening::Widening;
 use crate::graph::{Edge, OpId, Relation};
 use crate::history::Kind;
 
@@ -13,17 +14,37 @@ use crate::history::Kind;
 const MAX_ALIKE: usize = 8;
 
 /// An operation or relay with its times as they were written.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 struct Call {
     start: i64,
     end: i64,
     node: OpId,
+    widening: Widening,
+}
+
+impl Call {
+    /// Returns its rank among the calls of a client that waits. Neither starts nor ends alone give their order, since
+    /// one of the two may be the sum of a coarse time and a duration.
+    fn rank(&self) -> (i128, i64, OpId) {
+        (i128::from(self.start) + i128::from(self.end), self.start, self.node)
+    }
+
+    /// Returns true if it must have followed a call of a lower rank, provided that its client waits.
+    fn follows(&self, earlier: &Call) -> bool {
+        let is_possible = earlier.end - self.start <= self.widening.leeway;
+
+        // The other order has to be impossible, whether the starts or the ends were written.
+        let are_apart = self.end - earlier.start >= earlier.widening.margin.max(self.widening.margin);
+        is_possible && (are_apart || earlier.start < self.start && earlier.end < self.end)
+    }
 }
 
 impl OperationLog {
     /// Returns true if its clients order more once they are [trusted](OperationLog::trust_clients).
     pub(crate) fn has_doubtful_client_order(&self) -> bool {
-        self.sequential_clients.is_none() && self.margin() > 0 && !self.edges_of_clients(|margin| margin > 0).is_empty()
+        self.sequential_clients.is_none()
+            && self.margin() > 0
+            && !self.edges_of_clients(|is_widened| is_widened).is_empty()
     }
 
     /// Sets whether a doubtful order counts. What the mapping says counts before that.
@@ -32,48 +53,49 @@ impl OperationLog {
     }
 
     pub(super) fn client_edges(&self) -> Vec<Edge> {
-        self.edges_of_clients(|margin| self.sequential_clients.unwrap_or(margin == 0 || self.trusts_clients))
+        self.edges_of_clients(|is_widened| self.sequential_clients.unwrap_or(!is_widened || self.trusts_clients))
     }
 
-    /// Returns the edges of the clients whose margin is wanted.
-    fn edges_of_clients(&self, is_wanted: impl Fn(i64) -> bool) -> Vec<Edge> {
+    /// Returns the edges of the clients that are wanted, given whether any of their calls was widened.
+    fn edges_of_clients(&self, is_wanted: impl Fn(bool) -> bool) -> Vec<Edge> {
         if self.are_calls_apart() {
             return Vec::new();
         }
 
         let mut edges = Vec::new();
-        for (calls, margin) in self.calls_by_client(is_wanted) {
-            self.link(&self.in_turn(calls, margin), margin, &mut edges);
+        for calls in self.calls_by_client(is_wanted) {
+            self.link(&self.in_turn(calls), &mut edges);
         }
         edges
     }
 
-    /// Returns the sorted calls of each client whose margin is wanted, with that margin.
-    fn calls_by_client(&self, is_wanted: impl Fn(i64) -> bool) -> impl Iterator<Item = (Vec<Call>, i64)> {
+    /// Returns the sorted calls of each client that is wanted, given whether any of them was widened.
+    fn calls_by_client(&self, is_wanted: impl Fn(bool) -> bool) -> impl Iterator<Item = Vec<Call>> {
         let mut by_client = vec![Vec::new(); self.clients.len()];
         for (node, op) in (0..).zip(self.nodes()).filter(|(_, op)| op.client != NONE) {
             by_client[op.client as usize].push(node);
         }
 
-        let margins = (0..).map(|client| self.widening(client).margin);
-        margins.zip(by_client).filter(move |(margin, _)| is_wanted(*margin)).map(|(margin, nodes)| {
-            let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node, margin)));
-            calls.sort();
-            (calls, margin)
+        let is_widened = |node: &OpId| self.widening(self.node(*node)).margin > 0;
+        by_client.into_iter().filter(move |nodes| is_wanted(nodes.iter().any(is_widened))).map(|nodes| {
+            let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node)));
+            calls.sort_by_key(Call::rank);
+            calls
         })
     }
 
-    /// Returns the earliest start that a call of the same client can have if it has waited for this operation.
-    pub(super) fn earliest_next_start(&self, node: OpId) -> i64 {
+    fn call(&self, node: OpId) -> Call {
         let op = self.node(node);
-        op.start.max(op.end.saturating_sub(self.widening(op.client).leeway))
+        let widening = self.widening(op);
+        let is_relay_without_end = op.end == LATEST && self.relay(node).is_some();
+        let end = if is_relay_without_end { op.start } else { op.start.max(op.end.saturating_sub(widening.margin)) };
+        Call { start: op.start, end, node, widening }
     }
 
-    fn call(&self, node: OpId, margin: i64) -> Call {
-        let op = self.node(node);
-        let is_relay_without_end = op.end == LATEST && self.relay(node).is_some();
-        let end = if is_relay_without_end { op.start } else { op.start.max(op.end - margin) };
-        Call { start: op.start, end, node }
+    /// Returns the earliest start that a call can have if it has waited for this operation, and is written alike.
+    pub(super) fn earliest_next_start(&self, op: OpId) -> i64 {
+        let Call { start, end, widening, .. } = self.call(op);
+        start.max(end.saturating_sub(widening.leeway))
     }
 
     /// Returns true if each row of a client begins after the one before it has ended, as in most logs with fine times.
@@ -86,19 +108,23 @@ impl OperationLog {
     /// Names the two successive calls of one client that overlap the most, if any do. The clients of the `preferred`
     /// operations come first.
     pub(crate) fn overlapping_calls(&self, preferred: &[OpId]) -> Option<String> {
-        let worst = self.calls_by_client(|_| true).filter_map(|(mut calls, margin)| {
+        let length = |[one, other]: &[Call; 2]| one.end.min(other.end) - one.start.max(other.start);
+        let worst = self.calls_by_client(|_| true).filter_map(|mut calls| {
             calls.retain(|call| self.relay(call.node).is_none());
-            self.overlaps(&calls, margin).max_by_key(|[earlier, later]| earlier.end - later.start)
+            self.overlaps(&calls).max_by_key(length)
         });
 
         let is_preferred = |call: &Call| preferred.iter().any(|op| self.op(*op).client == self.op(call.node).client);
-        let [earlier, later] = worst.max_by_key(|[earlier, later]| (is_preferred(later), earlier.end - later.start))?;
-        Some(format!("{} and {}", self.place(earlier.node), self.place(later.node)))
+        let mut pair = worst.max_by_key(|pair| (is_preferred(&pair[0]), length(pair)))?;
+        pair.sort_by_key(|call| call.start);
+
+        let [earlier, later] = pair.map(|call| self.place(call.node));
+        Some(format!("{earlier} and {later}"))
     }
 
     /// Returns the sorted calls of a client, or none if two of them overlap.
-    fn in_turn(&self, mut calls: Vec<Call>, margin: i64) -> Vec<Call> {
-        let overlap = |calls: &[Call]| self.overlaps(calls, margin).next().is_some();
+    fn in_turn(&self, mut calls: Vec<Call>) -> Vec<Call> {
+        let overlap = |calls: &[Call]| self.overlaps(calls).next().is_some();
 
         // A row that is left out may contain several calls, as a parent span does.
         if !self.relays.is_empty() && overlap(&calls) {
@@ -108,14 +134,23 @@ impl OperationLog {
     }
 
     /// Returns the successive calls that overlap.
-    fn overlaps(&self, calls: &[Call], margin: i64) -> impl Iterator<Item = [Call; 2]> {
-        // Calls within one coarse step only seem to overlap.
-        let slack = (margin - self.tick()).max(0);
-
+    fn overlaps(&self, calls: &[Call]) -> impl Iterator<Item = [Call; 2]> {
         // The end of an operation without an answer is when its client gave up, if the log has that.
         let timed = calls.iter().filter(|call| call.start < call.end || self.has_end(call));
         let pairs = timed.clone().zip(timed.skip(1)).map(|(earlier, later)| [*earlier, *later]);
-        pairs.filter(move |[earlier, later]| earlier.end - slack > later.start)
+
+        // How much later than written the earlier call must have run, to have waited for those before it.
+        let mut delay: i64 = 0;
+        pairs.filter(move |[earlier, later]| {
+            let overlap = (earlier.end - later.start).saturating_add(delay);
+
+            // A duration may have been rounded up, and that tick must not add up over many calls.
+            delay = overlap.min(later.widening.leeway).saturating_sub(self.tick()).max(0);
+
+            // Calls within one coarse step only seem to overlap.
+            let slack = earlier.widening.margin.max(later.widening.margin) - self.tick();
+            overlap > slack.max(0)
+        })
     }
 
     fn has_end(&self, call: &Call) -> bool {
@@ -123,25 +158,21 @@ impl OperationLog {
         op.outcome != Kind::Info && op.end != LATEST
     }
 
-    fn link(&self, calls: &[Call], margin: i64, edges: &mut Vec<Edge>) {
+    fn link(&self, calls: &[Call], edges: &mut Vec<Edge>) {
+        let is_widened = calls.iter().any(|call| call.widening.margin > 0);
+
         // The calls that have ended as they are written, and whose last tick has not passed.
         let mut ended: Vec<Call> = Vec::new();
 
         // Operations that took no time at the same moment have no order among them.
         for alike in calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)) {
             ended.retain(|call| self.node(call.node).end >= alike[0].start);
-            if margin > 0 {
+            if is_widened {
                 ended.drain(..ended.len().saturating_sub(MAX_ALIKE));
             }
 
             for (earlier, later) in ended.iter().flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
-                // The other order has to be impossible, whether the starts or the ends were written.
-                let are_apart =
-                    later.end - earlier.start >= margin || earlier.start < later.start && earlier.end < later.end;
-                if self.earliest_next_start(earlier.node) <= later.start
-                    && are_apart
-                    && self.node(earlier.node).clock == self.node(later.node).clock
-                {
+                if later.follows(earlier) && self.node(earlier.node).clock == self.node(later.node).clock {
                     edges.push(Edge { to: later.node, from: earlier.node, relation: Relation::Process });
                 }
             }

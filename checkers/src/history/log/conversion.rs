@@ -11,8 +11,8 @@ use rustc_hash::FxHashMap;
 use super::details::{self, Detail};
 use super::mapping::{Field, IGNORE};
 use super::relays::Relay;
-use super::resolution::{LEEWAY, MARGIN, Widening};
 use super::store::{LoggedOp, NONE};
+use super::widening::{LEEWAY, MARGIN, Widening};
 use super::{OperationLog, Timeline};
 use crate::graph::OpId;
 use crate::history::{Event, Format, Kind, Process, ReadError, Tape, clients, rules};
@@ -75,15 +75,15 @@ impl Converted<'_> {
         }
     }
 
-    /// Adds what the log knows about the clock and the client of an event.
+    /// Adds what the log knows about the times and the client of an event.
     fn describe(&self, op: &LoggedOp, event: &mut Event) {
         let clock = Some(self.log.store.clocks.name(op.clock)).filter(|name| !name.is_empty());
-        let Widening { margin, leeway } = self.log.widening(op.client);
+        let Widening { margin, leeway } = self.log.widening(op);
         let fields = [
             (Field::Clock.to_string(), clock.map(str::to_owned)),
             (clients::NAME.to_owned(), (op.client == NONE).then(|| NO_CLIENT.to_owned())),
             (MARGIN.to_owned(), (margin > 0).then(|| margin.to_string())),
-            (LEEWAY.to_owned(), (leeway != margin).then(|| leeway.to_string())),
+            (LEEWAY.to_owned(), (leeway > 0).then(|| leeway.to_string())),
         ];
 
         for (name, text) in fields {

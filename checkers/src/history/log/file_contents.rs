@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rustc_hash::FxHashMap;
-
 use super::binding::place;
 use super::bodies::Bodies;
 use super::causes::Causes;
 use super::lines::StrayLines;
 use super::mapping::{Field, IGNORE, Resolution};
-use super::resolution::{Resolutions, Timing, Widening};
+use super::resolution::{Resolutions, Timing};
 use super::row::MappedRow;
 use super::store::{LoggedOp, Names, Part, Store};
 use super::table::{Columns, TableKind};
@@ -33,8 +31,6 @@ pub(super) struct FileContents {
     pub(super) declarations: Vec<(String, String)>,
     pub(super) times: TimeForms,
     pub(super) resolutions: Resolutions,
-    /// For each client, how a conversion has widened its operations.
-    pub(super) widenings: FxHashMap<u32, Widening>,
     /// Watches the written times of events that are ordered by their rows. The index of an event is its line.
     pub(super) time_watch: TimeWatch,
     pub(super) bodies: Bodies,
@@ -145,6 +141,7 @@ impl FileContents {
             outcome: Kind::Info,
             part: Part::Whole,
             timing: Timing::Unmeasured,
+            widening: self.store.widenings.id(mapped.widening()),
         }
     }
 

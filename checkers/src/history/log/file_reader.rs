@@ -5,12 +5,12 @@ use super::binding::Binding;
 use super::details::{Detail, pack, pack_extra};
 use super::file_contents::FileContents;
 use super::mapping::{Field, IGNORE, Status, name_if_absent};
-use super::resolution::{Timing, Widening};
+use super::resolution::Timing;
 use super::row::{MappedRow, RowInterval};
 use super::store::{LoggedOp, NONE, Part};
 use super::table::{TableKind, TableRow};
 use super::times::LATEST;
-use crate::history::{Event, Kind, Process, ReadError, text};
+use crate::history::{Event, Kind, Process, ReadError};
 
 #[derive(Clone)]
 pub(super) struct FileReader<'r> {
@@ -243,13 +243,6 @@ impl Collector {
             self.watch_time(mapped, &op, status)?;
         } else if part != Part::Call {
             op.timing = Timing::WithEnd;
-        }
-
-        let nanoseconds =
-            |at: usize| text::natural(&mapped.row.text(at)).map(|it| it.min(LATEST.unsigned_abs()) as i64);
-        if let Some(margin) = mapped.binding.margins.and_then(nanoseconds) {
-            let leeway = mapped.binding.leeways.and_then(nanoseconds).unwrap_or(margin);
-            self.contents.widenings.insert(op.client, Widening { margin, leeway });
         }
 
         let id = self.contents.add_causes(mapped);

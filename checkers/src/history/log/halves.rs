@@ -122,7 +122,8 @@ impl OperationLog {
             return Err(format!("this does not complete the `{name}` that its client has called"));
         }
 
-        let op = LoggedOp { end: end.end, key: call.key.min(end.key), outcome: end.outcome, ..call };
+        let op =
+            LoggedOp { end: end.end, key: call.key.min(end.key), outcome: end.outcome, widening: end.widening, ..call };
         match end.part {
             Part::Absence => {
                 Ok(LoggedOp { f: self.store.names.number(name_if_absent(&name)?), outcome: Kind::Ok, ..op })

@@ -11,7 +11,7 @@ use super::file_contents::FileContents;
 use super::further_result::{ResultReader, ResultVote, overrule};
 use super::lines::StrayLines;
 use super::mapping::{Field, IGNORE, Mapping, Rule};
-use super::store::{NONE, Part, renumbered};
+use super::store::{NONE, Part};
 use super::table::{self, Extent, LogFile};
 use super::totals::Totals;
 use super::units::UnitGuess;
@@ -239,7 +239,6 @@ impl OperationLog {
         totals.file_notes.extend(contents.unlogged.note(&name));
         totals.bodies.push((name.clone(), contents.bodies));
 
-        self.widenings.extend(contents.widenings.iter().map(|(client, it)| (renumbered(*client, &clients), *it)));
         self.time_jump = self.time_jump.or(contents.time_watch.jump().map(|jump| RowPlace { file, line: jump.index }));
         self.has_conditional_writes |= contents.conditional_writes > 0;
         self.has_unlogged_writes |= contents.has_unlogged_writes();

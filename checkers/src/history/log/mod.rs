@@ -35,11 +35,10 @@ mod times;
 mod totals;
 mod units;
 mod unlogged;
+mod widening;
 
 use std::ops::Range;
 use std::sync::OnceLock;
-
-use rustc_hash::FxHashMap;
 
 pub use load::LogError;
 pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
@@ -100,8 +99,6 @@ pub struct OperationLog {
     unit_guess: Option<UnitGuess>,
     /// The finest [resolution] of its times.
     tick: i64,
-    /// For each client whose operations were widened, by how much.
-    widenings: FxHashMap<u32, resolution::Widening>,
     /// As [`Mapping::sequential_clients`].
     sequential_clients: Option<bool>,
     /// True if the doubtful [order of clients](client_order) counts.

@@ -7,16 +7,11 @@
 //! A column has the resolution of its most precise cell in that file. If it has 20 or more cells, all whole
 //! microseconds or milliseconds, the trailing zeros count as padding.
 
-use rustc_hash::FxHashMap;
-
 use super::OperationLog;
 use super::mapping::{Field, Mapping};
+use super::store::LoggedOp;
 use super::times::{LATEST, WrittenTime};
-
-/// The field of a converted call with the nanoseconds by which the operations of its client were widened.
-pub(super) const MARGIN: &str = "time-margin";
-/// The field of a converted call with the [leeway](Widening::leeway) of its client, unless that is its margin.
-pub(super) const LEEWAY: &str = "time-leeway";
+use super::widening::Widening;
 
 /// So many times do not all end in zeros by chance.
 const MIN_EVIDENCE: usize = 20;
@@ -32,24 +27,6 @@ pub(super) enum Timing {
     WithEnd,
     StartAndDuration,
     EndAndDuration,
-}
-
-/// How the operations of one client were widened, in nanoseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Widening {
-    /// The most by which any of them was widened.
-    pub(super) margin: i64,
-    /// Two of them that seem to overlap by no more than this may have followed each other. It exceeds the margin if
-    /// durations are finer than times: a call at 5 ms that takes 5.3 ms may be followed by one at 10 ms.
-    pub(super) leeway: i64,
-}
-
-impl Widening {
-    /// Notes how another operation of its client was widened. The finest times limit the leeway.
-    fn add(&mut self, other: Widening) {
-        self.margin = self.margin.max(other.margin);
-        self.leeway = self.leeway.min(other.leeway);
-    }
 }
 
 /// What the cells of one column have shown.
@@ -130,7 +107,6 @@ impl OperationLog {
 
         // The difference of two readings of a clock is off by up to one step, but the second reading by no more.
         let stated = mapping.resolution.map_or(0, |stated| rounded_up(stated.0, tick));
-        let mut widenings: FxHashMap<u32, Widening> = FxHashMap::default();
         for (file, resolutions) in self.files.iter().zip(resolutions) {
             let [start, end, duration] = resolutions.all().map(|resolution| resolution.unwrap_or(tick));
 
@@ -138,33 +114,28 @@ impl OperationLog {
             let has_one_unit = mapping.time_unit.is_some() && mapping.time_unit == mapping.duration_unit;
             let lacks_digits = has_one_unit && resolutions.duration.has_only_zeros;
             let duration = if lacks_digits { duration.min(start.max(end)) } else { duration };
+            let [start, end] = [start, end].map(|resolution| resolution.max(stated));
 
             for op in &mut self.store.ops[file.ops.start as usize..file.ops.end as usize] {
-                // A call may have begun later than it seems, if its start rests on a coarse time.
-                let (earlier, later, late_start) = match op.timing {
+                let (earlier, later, leeway) = match op.timing {
                     Timing::Unmeasured => continue,
-                    Timing::WithEnd => (0, end.max(stated) - tick, 0),
-                    Timing::StartAndDuration => (0, start.max(stated) + duration - tick, start - tick),
-                    Timing::EndAndDuration => (duration, end.max(stated) - tick, end - tick),
+                    Timing::WithEnd => (0, end - tick, 0),
+                    Timing::StartAndDuration => (0, start + duration - tick, start - tick),
+                    Timing::EndAndDuration => (duration, end - tick, end - tick),
                 };
 
                 op.start = (op.start - earlier).max(0);
                 op.end = op.end.saturating_add(later).clamp(op.start, LATEST);
 
-                let widening = Widening { margin: earlier + later, leeway: earlier + later + late_start };
-                widenings.entry(op.client).or_insert(widening).add(widening);
+                // The rows of a converted file have been widened before.
+                let declared = self.store.widenings.get(op.widening);
+                op.widening = self.store.widenings.id(declared + Widening { margin: earlier + later, leeway });
             }
-        }
-
-        // The rows of a converted file were widened before, and the file has said by how much.
-        for (client, widening) in widenings.into_iter().filter(|(_, widening)| widening.margin > 0) {
-            self.widenings.entry(client).or_insert(widening).add(widening);
         }
     }
 
-    /// Returns how the operations of a client were widened.
-    pub(super) fn widening(&self, client: u32) -> Widening {
-        self.widenings.get(&client).copied().unwrap_or_default()
+    pub(super) fn widening(&self, op: &LoggedOp) -> Widening {
+        self.store.widenings.get(op.widening)
     }
 
     /// Returns the finest resolution of its times, in nanoseconds.
@@ -174,7 +145,7 @@ impl OperationLog {
 
     /// Returns the most by which an operation was widened.
     pub(crate) fn margin(&self) -> i64 {
-        self.widenings.values().map(|widening| widening.margin).max().unwrap_or(0)
+        self.store.widenings.max_margin()
     }
 
     /// Rounds a difference of clocks up to whole ticks, since any part of one can move a time into the next.

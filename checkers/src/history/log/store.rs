@@ -5,6 +5,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::details::{self, Detail};
 use super::resolution::Timing;
+use super::widening::{WideningId, Widenings};
 use crate::graph::OpId;
 use crate::history::{Event, Kind, text};
 
@@ -71,6 +72,7 @@ pub(crate) struct LoggedOp {
     pub(crate) outcome: Kind,
     pub(super) part: Part,
     pub(super) timing: Timing,
+    pub(super) widening: WideningId,
 }
 
 impl LoggedOp {
@@ -88,6 +90,7 @@ impl LoggedOp {
             outcome: Kind::Ok,
             part: Part::Whole,
             timing: Timing::Unmeasured,
+            widening: WideningId::default(),
         }
     }
 }
@@ -110,6 +113,7 @@ pub(super) struct Store {
     pub(super) names: Names,
     pub(super) keys: Names,
     pub(super) clocks: Names,
+    pub(super) widenings: Widenings,
 }
 
 impl Store {
@@ -139,6 +143,7 @@ impl Store {
             clock: renumbered(op.clock, &clocks),
             f: renumbered(op.f, &names),
             key: renumbered(op.key, &keys),
+            widening: self.widenings.id(other.widenings.get(op.widening)),
             ..op
         }));
     }

@@ -83,38 +83,72 @@ fn a_call_of_no_duration_follows_the_one_before_it() {
     assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 4");
 }
 
-/// Returns the verdicts on the files of a client that waits for its answers, before and after they are converted.
-fn of_waiting_client(files: &[&str], columns: &Value) -> [String; 2] {
-    let mapping = json!({ "sequential-clients": true, "shared-clients": true, "clocks": "client", "columns": columns });
-    let converted = converted(files, mapping.clone(), Format::Csv);
-    [mapped(files, mapping, 0), mapped(&[&converted], json!({}), 0)]
+/// Asserts the verdict on the files of a client that waits for its answers: as they are, converted together, and
+/// converted one by one and given in either order.
+#[track_caller]
+fn assert_waiting_client(files: &[&str], columns: &Value, verdict: &str) {
+    let of_clients = json!({ "sequential-clients": true, "shared-clients": true, "clocks": "client" });
+    let mut mapping = of_clients.clone();
+    mapping["columns"] = columns.clone();
+
+    let convert = |files: &[&str]| converted(files, mapping.clone(), Format::Csv);
+    let together = convert(files);
+    let each = Vec::from_iter(files.chunks(1).map(convert));
+    let forward = Vec::from_iter(each.iter().map(String::as_str));
+    let backward = Vec::from_iter(forward.iter().rev().copied());
+
+    assert_says(&mapped(files, mapping, 0), verdict, "");
+    for files in [&[together.as_str()][..], &forward, &backward] {
+        assert_says(&mapped(files, of_clients.clone(), 0), verdict, "");
+    }
+}
+
+/// Returns a file with these columns of times.
+fn timed_by(columns: &str, rows: &str) -> String {
+    format!("process,type,f,value,{columns}\n{rows}")
 }
 
 #[test]
 fn a_call_follows_one_whose_fine_duration_reaches_into_the_tick_of_its_start() {
-    for (field, write, read) in [("start", 5, 10), ("end", 10, 12)] {
-        let file =
-            format!("process,type,f,value,at_ms,duration\na,ok,write,1,{write},5.3ms\na,ok,read,,{read},2.4ms\n");
-        for said in of_waiting_client(&[&file], &json!({ field: "at_ms" })) {
-            assert_says(&said, "invalid", "a read null");
-        }
+    let file = timed_by("start_ms,duration", "a,ok,write,1,5,5.3ms\na,ok,read,,10,2.4ms\n");
+    assert_waiting_client(&[&file], &json!({}), "invalid");
+}
+
+#[test]
+fn a_long_call_follows_a_short_one_although_its_coarse_end_lets_it_seem_to_begin_first() {
+    let file = timed_by("end_s,duration", "a,ok,write,1,5,50ms\na,ok,read,,6,1501ms\n");
+    assert_waiting_client(&[&file], &json!({ "end": "end_s" }), "invalid");
+}
+
+#[test]
+fn a_client_has_not_waited_if_its_durations_add_up_to_more_than_its_times_allow() {
+    for (last_start, verdict) in [(7, "valid"), (8, "invalid")] {
+        let rows = format!(
+            "a,ok,read,,1,1ms\na,ok,write,1,5,1901ms\na,ok,write,2,6,1901ms\na,ok,read,1,{last_start},1501ms\n"
+        );
+        assert_waiting_client(&[&timed_by("start_s,duration", &rows)], &json!({}), verdict);
     }
 }
 
 #[test]
 fn a_coarse_duration_does_not_order_calls_that_are_seen_to_overlap() {
-    let file = "process,type,f,value,start_ms,duration\na,ok,write,1,5.5,5ms\na,ok,read,,10.1,2ms\n";
-    for said in of_waiting_client(&[file], &json!({})) {
-        assert_says(&said, "valid", "");
-    }
+    let file = timed_by("start_ms,duration", "a,ok,write,1,5.5,5ms\na,ok,read,,10.1,2ms\n");
+    assert_waiting_client(&[&file], &json!({}), "valid");
 }
 
 #[test]
 fn a_coarse_file_does_not_order_calls_that_a_fine_one_shows_to_overlap() {
-    let fine = "process,type,f,value,start_us,end_us\na,ok,write,1,5001,10901\na,ok,read,,10101,12001\n";
-    let coarse = "process,type,f,value,start_ms,end_ms\na,ok,read,1,300,301\n";
-    for said in of_waiting_client(&[fine, coarse], &json!({})) {
-        assert_says(&said, "valid", "");
+    let fine = timed_by("start_us,end_us", "a,ok,write,1,5001,10901\na,ok,read,,10101,12001\n");
+    let coarse = timed_by("start_ms,duration", "a,ok,read,1,300,1.5ms\n");
+    assert_waiting_client(&[&fine, &coarse], &json!({}), "valid");
+}
+
+#[test]
+fn a_fine_file_leaves_the_calls_of_a_coarse_one_in_order() {
+    let coarse = timed_by("start_s,duration", "a,ok,write,1,5,1301ms\na,ok,read,,6,201ms\n");
+    for client in ["a", "b"] {
+        let fine = timed_by("start_us,end_us", &format!("{client},ok,read,1,9000001,9000207\n"));
+        assert_waiting_client(&[&coarse, &fine], &json!({}), "invalid");
     }
 }
 

@@ -5,6 +5,8 @@ use crate::history::ReadError;
 use crate::history::log::mapping::{Field, TimeUnit};
 use crate::history::log::resolution::{Resolutions, Timing};
 use crate::history::log::times::{self, LATEST, TimeForms, WrittenTime};
+use crate::history::log::widening::Widening;
+use crate::history::text;
 
 /// The times of an operation as they are written, or follow from those that are.
 pub(in crate::history::log) struct RowInterval {
@@ -36,6 +38,15 @@ impl MappedRow<'_> {
             && self.row.columns[self.binding.get(field)?].ends_with("msec")
             && written.find('.').unwrap_or(written.len()) == 10;
         Some(if is_of_nginx { TimeUnit::Seconds } else { unit })
+    }
+
+    /// Reads how a conversion has widened an operation.
+    pub(in crate::history::log) fn widening(&self) -> Widening {
+        let nanoseconds = |at: Option<usize>| {
+            let written = at.and_then(|at| text::natural(&self.row.text(at)));
+            written.map_or(0, |written| i64::try_from(written).unwrap_or(LATEST))
+        };
+        Widening { margin: nanoseconds(self.binding.margins), leeway: nanoseconds(self.binding.leeways) }
     }
 
     /// Reads the start and the end of an operation, from any two of these and its duration.

@@ -1,0 +1,57 @@
+//! What is left to know about the times of an operation once it is widened by their [resolution](super::resolution).
+
+use std::ops::Add;
+
+use indexmap::IndexSet;
+use rustc_hash::FxBuildHasher;
+
+/// The field of a converted event with the [margin](Widening::margin) of its operation.
+pub(super) const MARGIN: &str = "time-margin";
+/// The field of a converted event with the [leeway](Widening::leeway) of its operation.
+pub(super) const LEEWAY: &str = "time-leeway";
+
+/// How inexact the times of an operation are, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Widening {
+    /// The time by which it was widened.
+    pub(super) margin: i64,
+    /// How much later than written it may have run as a whole, if its duration is finer than its time. A call at 10 ms
+    /// may have followed one at 5 ms that took 5.3 ms.
+    pub(super) leeway: i64,
+}
+
+impl Add for Widening {
+    type Output = Widening;
+
+    fn add(self, other: Widening) -> Widening {
+        Widening { margin: self.margin.saturating_add(other.margin), leeway: self.leeway.saturating_add(other.leeway) }
+    }
+}
+
+/// The number of a widening, which is all that an operation stores. The default stands for exact times.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct WideningId(u8);
+
+/// The different widenings of a log. Each way to write times adds one, so there are only a few.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Widenings(IndexSet<Widening, FxBuildHasher>);
+
+impl Widenings {
+    /// Returns the number of a widening. Any beyond the first 255 counts as the last of those.
+    pub(super) fn id(&mut self, widening: Widening) -> WideningId {
+        if widening == Widening::default() {
+            return WideningId::default();
+        }
+
+        let (place, _) = self.0.insert_full(widening);
+        WideningId(u8::try_from(place + 1).unwrap_or(u8::MAX))
+    }
+
+    pub(super) fn get(&self, WideningId(number): WideningId) -> Widening {
+        number.checked_sub(1).map_or_else(Widening::default, |place| self.0[usize::from(place)])
+    }
+
+    pub(super) fn max_margin(&self) -> i64 {
+        self.0.iter().take(u8::MAX.into()).map(|widening| widening.margin).max().unwrap_or(0)
+    }
+}
