@@ -23,19 +23,22 @@ struct Call {
 }
 
 impl Call {
-    /// Returns its rank among the calls of a client that waits. Neither starts nor ends alone give their order, since
-    /// one of the two may be the sum of a coarse time and a duration.
+    /// Returns its rank among the calls of a client that waits: the sum of its latest start and its earliest end. Either
+    /// alone may mislead, if it rests on a coarse time and a duration.
     fn rank(&self) -> (i128, i64, OpId) {
-        (i128::from(self.start) + i128::from(self.end), self.start, self.node)
+        let latest_start = i128::from(self.start) + i128::from(self.widening.leeway);
+        (latest_start + i128::from(self.end), self.start, self.node)
     }
 
     /// Returns true if it must have followed a call of a lower rank, provided that its client waits.
     fn follows(&self, earlier: &Call) -> bool {
         let is_possible = earlier.end - self.start <= self.widening.leeway;
 
-        // The other order has to be impossible, whether the starts or the ends were written.
-        let are_apart = self.end - earlier.start >= earlier.widening.margin.max(self.widening.margin);
-        is_possible && (are_apart || earlier.start < self.start && earlier.end < self.end)
+        // The other order has to be impossible. Times of one resolution show that whether starts or ends were written.
+        let are_apart = self.end - earlier.start >= earlier.widening.margin;
+        let are_times_in_order =
+            self.widening == earlier.widening && earlier.start < self.start && earlier.end < self.end;
+        is_possible && (are_apart || are_times_in_order)
     }
 }
 
@@ -86,9 +89,13 @@ impl OperationLog {
 
     fn call(&self, node: OpId) -> Call {
         let op = self.node(node);
-        let widening = self.widening(op);
+
+        // A converted file may declare any leeway, and one beyond the end would rank a call against real time.
+        let Widening { margin, leeway } = self.widening(op);
+        let widening = Widening { margin, leeway: leeway.min(op.end - op.start) };
+
         let is_relay_without_end = op.end == LATEST && self.relay(node).is_some();
-        let end = if is_relay_without_end { op.start } else { op.start.max(op.end.saturating_sub(widening.margin)) };
+        let end = if is_relay_without_end { op.start } else { op.start.max(op.end.saturating_sub(margin)) };
         Call { start: op.start, end, node, widening }
     }
 
@@ -147,8 +154,9 @@ impl OperationLog {
             // A duration may have been rounded up, and that tick must not add up over many calls.
             delay = overlap.min(later.widening.leeway).saturating_sub(self.tick()).max(0);
 
-            // Calls within one coarse step only seem to overlap.
-            let slack = earlier.widening.margin.max(later.widening.margin) - self.tick();
+            // Calls within one coarse step only seem to overlap. Steps of different kinds may be a tick out of line.
+            let step = earlier.widening.margin.max(later.widening.margin);
+            let slack = if earlier.widening == later.widening { step - self.tick() } else { step };
             overlap > slack.max(0)
         })
     }
@@ -166,12 +174,17 @@ impl OperationLog {
 
         // Operations that took no time at the same moment have no order among them.
         for alike in calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)) {
-            ended.retain(|call| self.node(call.node).end >= alike[0].start);
+            // A call without an end may rank before one that began earlier, and that still needs these.
+            let is_in_last_tick = |call: &Call| self.node(call.node).end >= alike[0].start;
+            if alike.iter().any(|call| self.has_end(call)) {
+                ended.retain(is_in_last_tick);
+            }
             if is_widened {
                 ended.drain(..ended.len().saturating_sub(MAX_ALIKE));
             }
 
-            for (earlier, later) in ended.iter().flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
+            let touching = ended.iter().filter(|call| is_in_last_tick(call));
+            for (earlier, later) in touching.flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
                 if later.follows(earlier) && self.node(earlier.node).clock == self.node(later.node).clock {
                     edges.push(Edge { to: later.node, from: earlier.node, relation: Relation::Process });
                 }

@@ -83,12 +83,16 @@ fn a_call_of_no_duration_follows_the_one_before_it() {
     assert_says(&mapped(&[file], json!({ "sequential-clients": true }), 0), "invalid", "line 4");
 }
 
+/// Returns the mapping of clients that wait for their answers, and have one clock each in all files.
+fn waiting_clients() -> Value {
+    json!({ "sequential-clients": true, "shared-clients": true, "clocks": "client" })
+}
+
 /// Asserts the verdict on the files of a client that waits for its answers: as they are, converted together, and
 /// converted one by one and given in either order.
 #[track_caller]
 fn assert_waiting_client(files: &[&str], columns: &Value, verdict: &str) {
-    let of_clients = json!({ "sequential-clients": true, "shared-clients": true, "clocks": "client" });
-    let mut mapping = of_clients.clone();
+    let mut mapping = waiting_clients();
     mapping["columns"] = columns.clone();
 
     let convert = |files: &[&str]| converted(files, mapping.clone(), Format::Csv);
@@ -99,7 +103,7 @@ fn assert_waiting_client(files: &[&str], columns: &Value, verdict: &str) {
 
     assert_says(&mapped(files, mapping, 0), verdict, "");
     for files in [&[together.as_str()][..], &forward, &backward] {
-        assert_says(&mapped(files, of_clients.clone(), 0), verdict, "");
+        assert_says(&mapped(files, waiting_clients(), 0), verdict, "");
     }
 }
 
@@ -118,6 +122,18 @@ fn a_call_follows_one_whose_fine_duration_reaches_into_the_tick_of_its_start() {
 fn a_long_call_follows_a_short_one_although_its_coarse_end_lets_it_seem_to_begin_first() {
     let file = timed_by("end_s,duration", "a,ok,write,1,5,50ms\na,ok,read,,6,1501ms\n");
     assert_waiting_client(&[&file], &json!({ "end": "end_s" }), "invalid");
+}
+
+#[test]
+fn a_call_that_follows_two_others_does_not_order_those() {
+    let [write, read] = ["a,ok,write,1,5,51ms\n", "a,ok,read,,5,301ms\n"];
+    for rows in [[write, read], [read, write]] {
+        let file = timed_by("end_s,duration", &format!("{}a,ok,write,2,6,1501ms\nb,ok,read,2,9,1ms\n", rows.concat()));
+        let log = read_with(&[&file], json!({ "columns": { "end": "end_s" } }), |_| {}).expect("it is a log");
+
+        let judged = log_check::judge(log, &request(Some("read-your-writes"), 0)).expect("it has clients");
+        assert_ne!(judged.judged.judgement.verdict.name(), "invalid", "{}", said(&judged));
+    }
 }
 
 #[test]
@@ -149,6 +165,34 @@ fn a_fine_file_leaves_the_calls_of_a_coarse_one_in_order() {
     for client in ["a", "b"] {
         let fine = timed_by("start_us,end_us", &format!("{client},ok,read,1,9000001,9000207\n"));
         assert_waiting_client(&[&coarse, &fine], &json!({}), "invalid");
+    }
+}
+
+#[test]
+fn a_coarse_call_and_a_fine_one_are_ordered_only_if_one_order_is_possible() {
+    let table = [
+        ("a,ok,write,1,10.970,361ms\n", "a,ok,read,,11,316ms\n", "invalid"),
+        ("a,ok,write,1,10.100,301ms\n", "a,ok,read,1,10,99ms\n", "valid"),
+        ("a,ok,write,1,10.100,301ms\n", "a,ok,read,,10,99ms\n", "valid"),
+    ];
+
+    for (fine, coarse, verdict) in table {
+        let [fine, coarse] = [fine, coarse].map(|rows| timed_by("start_s,duration", rows));
+        assert_says(&mapped(&[&fine, &coarse], waiting_clients(), 0), verdict, "");
+    }
+}
+
+#[test]
+fn a_start_that_is_derived_from_an_end_does_not_make_a_client_overlap() {
+    let rows = "a,ok,read,,4,6,\na,ok,read,,,8,2ms\na,ok,write,1,16,18,\na,ok,read,,18,22,\n";
+    assert_waiting_client(&[&timed_by("start_ms,end_ms,duration", rows)], &json!({}), "invalid");
+}
+
+#[test]
+fn a_call_without_an_end_leaves_the_others_of_its_client_in_order() {
+    for start in [13, 23] {
+        let rows = format!("a,ok,write,1,0,10\na,ok,read,,10,30\na,info,write,2,{start},\n");
+        assert_waiting_client(&[&timed_by("start_ms,end_ms", &rows)], &json!({}), "invalid");
     }
 }
 
