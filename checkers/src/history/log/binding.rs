@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use super::mapping::{Field, Mapping, TimeUnit};
 use super::table::{Columns, TableKind};
 use super::times::unit_of_column;
-use super::widening::{LEEWAY, MARGIN};
+use super::widening;
 use crate::history::{USED_EXTRAS, clients};
 
 /// The columns of Grudge's exports that only describe the run.
@@ -25,10 +25,8 @@ pub(super) struct Binding {
     units: [Option<TimeUnit>; Field::ALL.len()],
     /// The column with the names of clients that were numbered in a conversion.
     pub(super) client_names: Option<usize>,
-    /// The column with the time by which a conversion has widened an operation.
-    pub(super) margins: Option<usize>,
-    /// The column with the leeway of a converted operation.
-    pub(super) leeways: Option<usize>,
+    /// The columns that tell how a conversion has widened an operation.
+    pub(super) widening: [Option<usize>; widening::FIELDS.len()],
     /// The columns that the rules of the mapping name.
     pub(super) of_rules: FxHashMap<String, usize>,
     /// The columns that have the name of a field, and that the mapping keeps from standing for it.
@@ -82,9 +80,8 @@ impl Binding {
         }
 
         let by_name = |name| columns.get_index_of(name).filter(|_| !mapping.only_named_columns);
+        binding.widening = widening::FIELDS.map(by_name);
         binding.client_names = by_name(clients::NAME);
-        binding.margins = by_name(MARGIN);
-        binding.leeways = by_name(LEEWAY);
         binding.add_others(columns, mapping);
         binding
     }
@@ -97,7 +94,8 @@ impl Binding {
             let mut named = mapping.field_columns().chain(mapping.rule_columns());
             Field::ALL.iter().any(is_field)
                 || named.any(|name| name == column || is(name))
-                || [clients::NAME, MARGIN, LEEWAY].contains(&column)
+                || column == clients::NAME
+                || widening::FIELDS.contains(&column)
         };
         self.width == 0 || (self.width..columns.len()).any(|at| may_count(&columns[at]))
     }
@@ -141,7 +139,8 @@ impl Binding {
     fn has_meaning(&self, at: usize) -> bool {
         self.places.contains(&Some(at))
             || self.extras.contains(&at)
-            || [self.client_names, self.margins, self.leeways].contains(&Some(at))
+            || self.client_names == Some(at)
+            || self.widening.contains(&Some(at))
     }
 }
 

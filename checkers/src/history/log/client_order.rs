@@ -89,20 +89,22 @@ impl OperationLog {
 
     fn call(&self, node: OpId) -> Call {
         let op = self.node(node);
+        let Widening { margin, lead, leeway } = self.widening(op);
 
-        // A converted file may declare any leeway, and one beyond the end would rank a call against real time.
-        let Widening { margin, leeway } = self.widening(op);
-        let widening = Widening { margin, leeway: leeway.min(op.end - op.start) };
+        // A converted file may declare any widening, and a start beyond the end would rank a call against real time.
+        let start = op.start + lead.min(op.end - op.start);
+        let widening = Widening { margin, lead, leeway: leeway.min(op.end - start) };
 
         let is_relay_without_end = op.end == LATEST && self.relay(node).is_some();
-        let end = if is_relay_without_end { op.start } else { op.start.max(op.end.saturating_sub(margin)) };
-        Call { start: op.start, end, node, widening }
+        let end = if is_relay_without_end { start } else { start.max(op.end.saturating_sub((margin - lead).max(0))) };
+        Call { start, end, node, widening }
     }
 
-    /// Returns the earliest start that a call can have if it has waited for this operation, and is written alike.
-    pub(super) fn earliest_next_start(&self, op: OpId) -> i64 {
+    /// Returns the written start of an operation, and the earliest one of a call that has waited for it and is written
+    /// alike.
+    pub(super) fn own_and_next_start(&self, op: OpId) -> [i64; 2] {
         let Call { start, end, widening, .. } = self.call(op);
-        start.max(end.saturating_sub(widening.leeway))
+        [start, start.max(end - widening.leeway)]
     }
 
     /// Returns true if each row of a client begins after the one before it has ended, as in most logs with fine times.
@@ -154,9 +156,8 @@ impl OperationLog {
             // A duration may have been rounded up, and that tick must not add up over many calls.
             delay = overlap.min(later.widening.leeway).saturating_sub(self.tick()).max(0);
 
-            // Calls within one coarse step only seem to overlap. Steps of different kinds may be a tick out of line.
-            let step = earlier.widening.margin.max(later.widening.margin);
-            let slack = if earlier.widening == later.widening { step - self.tick() } else { step };
+            // Calls within one coarse step only seem to overlap.
+            let slack = earlier.widening.margin.max(later.widening.margin) - self.tick();
             overlap > slack.max(0)
         })
     }

@@ -1,8 +1,8 @@
 //! Writes a log as a history of events, with all that is needed to judge it in the same way without its mapping.
 //!
-//! A converted log keeps its order in the fields `clock`, `time-resolution`, `time-margin` and `time-leeway`, and in a
-//! failed operation `ignore` for each row that only passes a cause on. A column that the mapping switches off gets the
-//! prefix `unused-`.
+//! A converted log keeps its order in the fields `clock` and `time-resolution`, in those of a [widening], and in a failed
+//! operation `ignore` for each row that only passes a cause on. A column that the mapping switches off gets the prefix
+//! `unused-`.
 
 use std::io::{self, Write};
 
@@ -12,7 +12,7 @@ use super::details::{self, Detail};
 use super::mapping::{Field, IGNORE};
 use super::relays::Relay;
 use super::store::{LoggedOp, NONE};
-use super::widening::{LEEWAY, MARGIN, Widening};
+use super::widening;
 use super::{OperationLog, Timeline};
 use crate::graph::OpId;
 use crate::history::{Event, Format, Kind, Process, ReadError, Tape, clients, rules};
@@ -78,15 +78,15 @@ impl Converted<'_> {
     /// Adds what the log knows about the times and the client of an event.
     fn describe(&self, op: &LoggedOp, event: &mut Event) {
         let clock = Some(self.log.store.clocks.name(op.clock)).filter(|name| !name.is_empty());
-        let Widening { margin, leeway } = self.log.widening(op);
         let fields = [
             (Field::Clock.to_string(), clock.map(str::to_owned)),
             (clients::NAME.to_owned(), (op.client == NONE).then(|| NO_CLIENT.to_owned())),
-            (MARGIN.to_owned(), (margin > 0).then(|| margin.to_string())),
-            (LEEWAY.to_owned(), (leeway > 0).then(|| leeway.to_string())),
         ];
 
-        for (name, text) in fields {
+        let parts = widening::FIELDS.into_iter().zip(self.log.widening(op).parts());
+        let of_widening = parts.map(|(name, part)| (name.to_owned(), (part > 0).then(|| part.to_string())));
+
+        for (name, text) in fields.into_iter().chain(of_widening) {
             if let Some(text) = text.filter(|_| event.extra_field(&name).is_none()) {
                 event.extra.push((name, text));
             }

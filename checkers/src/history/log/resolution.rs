@@ -129,7 +129,8 @@ impl OperationLog {
 
                 // The rows of a converted file have been widened before.
                 let declared = self.store.widenings.get(op.widening);
-                op.widening = self.store.widenings.id(declared + Widening { margin: earlier + later, leeway });
+                let added = Widening { margin: earlier + later, lead: earlier, leeway };
+                op.widening = self.store.widenings.id(declared + added);
             }
         }
     }

@@ -202,11 +202,8 @@ impl<'l> Timeline<'l> {
     /// Returns the time [with leeway](super::EventTimes::WithLeeway) of the event at a position, unless it is the
     /// nemesis's.
     pub(super) fn time_with_leeway(&self, position: usize) -> Option<u64> {
-        let time = match self.moments[position] {
-            Moment::Call(op) | Moment::LateCall(op) => self.log.op(op).start,
-            Moment::Return(op) => self.log.earliest_next_start(op),
-            Moment::Nemesis(_) => return None,
-        };
+        let [start, next_start] = self.log.own_and_next_start(self.op_at(position)?);
+        let time = if matches!(self.moments[position], Moment::Return(_)) { next_start } else { start };
         Some(time.max(0).unsigned_abs())
     }
 

@@ -5,26 +5,37 @@ use std::ops::Add;
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
-/// The field of a converted event with the [margin](Widening::margin) of its operation.
-pub(super) const MARGIN: &str = "time-margin";
-/// The field of a converted event with the [leeway](Widening::leeway) of its operation.
-pub(super) const LEEWAY: &str = "time-leeway";
+/// The fields of a converted event with the [parts](Widening::parts) of the widening of its operation.
+pub(super) const FIELDS: [&str; 3] = ["time-margin", "time-lead", "time-leeway"];
 
 /// How inexact the times of an operation are, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Widening {
     /// The time by which it was widened.
     pub(super) margin: i64,
+    /// The part of the margin that lies before its start, if that is derived from its end.
+    pub(super) lead: i64,
     /// How much later than written it may have run as a whole, if its duration is finer than its time. A call at 10 ms
     /// may have followed one at 5 ms that took 5.3 ms.
     pub(super) leeway: i64,
+}
+
+impl Widening {
+    pub(super) fn from_parts([margin, lead, leeway]: [i64; 3]) -> Widening {
+        Widening { margin, lead, leeway }
+    }
+
+    /// Returns its margin, lead and leeway.
+    pub(super) fn parts(self) -> [i64; 3] {
+        [self.margin, self.lead, self.leeway]
+    }
 }
 
 impl Add for Widening {
     type Output = Widening;
 
     fn add(self, other: Widening) -> Widening {
-        Widening { margin: self.margin.saturating_add(other.margin), leeway: self.leeway.saturating_add(other.leeway) }
+        Widening::from_parts(std::array::from_fn(|at| self.parts()[at].saturating_add(other.parts()[at])))
     }
 }
 

@@ -183,6 +183,18 @@ fn a_coarse_call_and_a_fine_one_are_ordered_only_if_one_order_is_possible() {
 }
 
 #[test]
+fn a_written_end_is_not_compared_with_a_written_start_of_the_same_tick() {
+    let table = [
+        ("start_ms,end_ms,duration", "a,ok,write,1,1,2,\na,ok,read,1,,2,0ms\n"),
+        ("start_s,end_s,duration", "a,ok,write,1,10,,39ms\na,ok,read,1,,10,66ms\n"),
+    ];
+
+    for (columns, rows) in table {
+        assert_waiting_client(&[&timed_by(columns, rows)], &json!({}), "valid");
+    }
+}
+
+#[test]
 fn a_start_that_is_derived_from_an_end_does_not_make_a_client_overlap() {
     let rows = "a,ok,read,,4,6,\na,ok,read,,,8,2ms\na,ok,write,1,16,18,\na,ok,read,,18,22,\n";
     assert_waiting_client(&[&timed_by("start_ms,end_ms,duration", rows)], &json!({}), "invalid");

@@ -46,7 +46,7 @@ impl MappedRow<'_> {
             let written = at.and_then(|at| text::natural(&self.row.text(at)));
             written.map_or(0, |written| i64::try_from(written).unwrap_or(LATEST))
         };
-        Widening { margin: nanoseconds(self.binding.margins), leeway: nanoseconds(self.binding.leeways) }
+        Widening::from_parts(self.binding.widening.map(nanoseconds))
     }
 
     /// Reads the start and the end of an operation, from any two of these and its duration.
