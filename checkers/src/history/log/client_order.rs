@@ -175,8 +175,11 @@ impl OperationLog {
 
         // Operations that took no time at the same moment have no order among them.
         for alike in calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)) {
+            // The clock orders calls that are apart even as they were widened.
+            let first_start = alike.iter().map(|call| self.node(call.node).start).min();
+            let is_in_last_tick = |call: &Call| Some(self.node(call.node).end) >= first_start;
+
             // A call without an end may rank before one that began earlier, and that still needs these.
-            let is_in_last_tick = |call: &Call| self.node(call.node).end >= alike[0].start;
             if alike.iter().any(|call| self.has_end(call)) {
                 ended.retain(is_in_last_tick);
             }

@@ -119,6 +119,14 @@ fn a_call_follows_one_whose_fine_duration_reaches_into_the_tick_of_its_start() {
 }
 
 #[test]
+fn calls_with_written_ends_keep_their_order_at_any_distance() {
+    for end in 35..40 {
+        let file = timed_by("end_ms,duration", &format!("a,ok,write,1,33,1ms\na,ok,read,,{end},2ms\n"));
+        assert_waiting_client(&[&file], &json!({ "end": "end_ms" }), "invalid");
+    }
+}
+
+#[test]
 fn a_long_call_follows_a_short_one_although_its_coarse_end_lets_it_seem_to_begin_first() {
     let file = timed_by("end_s,duration", "a,ok,write,1,5,50ms\na,ok,read,,6,1501ms\n");
     assert_waiting_client(&[&file], &json!({ "end": "end_s" }), "invalid");
