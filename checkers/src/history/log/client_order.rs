@@ -34,8 +34,12 @@ impl Call {
     fn follows(&self, earlier: &Call) -> bool {
         let is_possible = earlier.end - self.start <= self.widening.leeway;
 
-        // The other order has to be impossible. Times of one resolution show that whether starts or ends were written.
-        let are_apart = self.end - earlier.start >= earlier.widening.margin;
+        // The other order has to be impossible. Without a leeway, the margin limits how late a call may have begun.
+        let Widening { margin, leeway, .. } = earlier.widening;
+        let distance = self.end - earlier.start;
+        let are_apart = if leeway > 0 { distance > leeway } else { distance >= margin };
+
+        // Times of one kind and resolution show that too, whether starts or ends were written.
         let are_times_in_order =
             self.widening == earlier.widening && earlier.start < self.start && earlier.end < self.end;
         is_possible && (are_apart || are_times_in_order)

@@ -180,6 +180,7 @@ fn a_fine_file_leaves_the_calls_of_a_coarse_one_in_order() {
 fn a_coarse_call_and_a_fine_one_are_ordered_only_if_one_order_is_possible() {
     let table = [
         ("a,ok,write,1,10.970,361ms\n", "a,ok,read,,11,316ms\n", "invalid"),
+        ("a,ok,write,1,10.000,0ms\n", "a,ok,read,,10,1.001ms\n", "invalid"),
         ("a,ok,write,1,10.100,301ms\n", "a,ok,read,1,10,99ms\n", "valid"),
         ("a,ok,write,1,10.100,301ms\n", "a,ok,read,,10,99ms\n", "valid"),
     ];
