@@ -46,6 +46,10 @@ impl Call {
     }
 }
 
+fn is_any_widened(calls: &[Call]) -> bool {
+    calls.iter().any(|call| call.widening.margin > 0)
+}
+
 impl OperationLog {
     /// Returns true if its clients order more once they are [trusted](OperationLog::trust_clients).
     pub(crate) fn has_doubtful_client_order(&self) -> bool {
@@ -83,9 +87,8 @@ impl OperationLog {
             by_client[op.client as usize].push(node);
         }
 
-        let is_widened = |node: &OpId| self.widening(self.node(*node)).margin > 0;
-        by_client.into_iter().filter(move |nodes| is_wanted(nodes.iter().any(is_widened))).map(|nodes| {
-            let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node)));
+        let calls = by_client.into_iter().map(|nodes| Vec::from_iter(nodes.into_iter().map(|node| self.call(node))));
+        calls.filter(move |calls| is_wanted(is_any_widened(calls))).map(|mut calls| {
             calls.sort_by_key(Call::rank);
             calls
         })
@@ -172,7 +175,7 @@ impl OperationLog {
     }
 
     fn link(&self, calls: &[Call], edges: &mut Vec<Edge>) {
-        let is_widened = calls.iter().any(|call| call.widening.margin > 0);
+        let is_widened = is_any_widened(calls);
 
         // The calls that have ended as they are written, and whose last tick has not passed.
         let mut ended: Vec<Call> = Vec::new();

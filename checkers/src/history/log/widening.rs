@@ -45,7 +45,10 @@ pub(super) struct WideningId(u8);
 
 /// The different widenings of a log. Each way to write times adds one, so there are only a few.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Widenings(IndexSet<Widening, FxBuildHasher>);
+pub(super) struct Widenings {
+    distinct: IndexSet<Widening, FxBuildHasher>,
+    max_margin: i64,
+}
 
 impl Widenings {
     /// Returns the number of a widening. Any beyond the first 255 counts as the last of those.
@@ -54,15 +57,18 @@ impl Widenings {
             return WideningId::default();
         }
 
-        let (place, _) = self.0.insert_full(widening);
-        WideningId(u8::try_from(place + 1).unwrap_or(u8::MAX))
+        let (place, _) = self.distinct.insert_full(widening);
+        let id = WideningId(u8::try_from(place + 1).unwrap_or(u8::MAX));
+
+        self.max_margin = self.max_margin.max(self.get(id).margin);
+        id
     }
 
     pub(super) fn get(&self, WideningId(number): WideningId) -> Widening {
-        number.checked_sub(1).map_or_else(Widening::default, |place| self.0[usize::from(place)])
+        number.checked_sub(1).map_or_else(Widening::default, |place| self.distinct[usize::from(place)])
     }
 
     pub(super) fn max_margin(&self) -> i64 {
-        self.0.iter().take(u8::MAX.into()).map(|widening| widening.margin).max().unwrap_or(0)
+        self.max_margin
     }
 }
