@@ -71,13 +71,11 @@ impl Trial<'_> {
 
         let has_intervals = !order.has_edges() && (order.skew == 0 || !order.has_shared_clocks());
 
-        // To follow an edge between widened calls, a timeline may have to order them with others of their client.
-        let has_blurred_edges = order.has_edges() && self.log.margin() > 0;
-
         match self.criterion.profile().order {
             OrderUse::RealTime if has_intervals => self.on_loose(order, bounds),
             OrderUse::Nothing => self.on_timeline(&self.tight(order), bounds),
-            OrderUse::Clients if order.skew == 0 && !self.log.has_causes() && !has_blurred_edges => {
+            // To follow an edge, a timeline may have to order calls of a client that have no order.
+            OrderUse::Clients if order.skew == 0 && !self.log.has_causes() && !order.has_edges() => {
                 self.on_timeline(&self.tight(order), bounds)
             }
             OrderUse::Clients => {

@@ -181,14 +181,16 @@ impl OperationLog {
         let mut ended: Vec<Call> = Vec::new();
 
         // Operations that took no time at the same moment have no order among them.
-        for alike in calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)) {
+        let groups = Vec::from_iter(calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)));
+
+        for (alike, earliest_start) in groups.iter().zip(self.earliest_starts(&groups)) {
             // The clock orders calls that are apart even as they were widened.
             let first_start = alike.iter().map(|call| self.node(call.node).start).min();
             let is_in_last_tick = |call: &Call| Some(self.node(call.node).end) >= first_start;
 
             // A call without an end may rank before one that began earlier, and that still needs these.
             if alike.iter().any(|call| self.has_end(call)) {
-                ended.retain(is_in_last_tick);
+                ended.retain(|call| self.node(call.node).end >= earliest_start);
             }
             if is_widened {
                 ended.drain(..ended.len().saturating_sub(MAX_ALIKE));
@@ -202,5 +204,19 @@ impl OperationLog {
             }
             ended.extend(alike.iter().filter(|call| self.has_end(call)));
         }
+    }
+
+    /// Returns for each group the earliest start of a call with an end, in it or in a later one. A call with coarse times
+    /// may rank after finer ones that began later than it was widened to.
+    fn earliest_starts(&self, groups: &[&[Call]]) -> Vec<i64> {
+        let mut starts = vec![i64::MAX; groups.len()];
+        let mut earliest = i64::MAX;
+
+        for (start, group) in starts.iter_mut().zip(groups).rev() {
+            let with_end = group.iter().filter(|call| self.has_end(call));
+            earliest = with_end.map(|call| self.node(call.node).start).fold(earliest, i64::min);
+            *start = earliest;
+        }
+        starts
     }
 }

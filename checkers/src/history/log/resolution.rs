@@ -119,7 +119,7 @@ impl OperationLog {
             for op in &mut self.store.ops[file.ops.start as usize..file.ops.end as usize] {
                 let (earlier, later, leeway) = match op.timing {
                     Timing::Unmeasured => continue,
-                    Timing::WithEnd => (0, end - tick, 0),
+                    Timing::WithEnd => (0, end - tick, if start < end { 0 } else { end - tick }),
                     Timing::StartAndDuration => (0, start + duration - tick, start - tick),
                     Timing::EndAndDuration => (duration, end - tick, end - tick),
                 };

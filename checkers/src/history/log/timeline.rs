@@ -16,7 +16,8 @@ use crate::history::{Event, History, Kind, Process, ReadError, Tape};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Moment {
     Call(OpId),
-    /// The call of an operation that has predecessors by edges. At the same time, it comes after the other calls.
+    /// The call of an operation that has predecessors by edges. At the same time, it comes after the other calls, and
+    /// after late ones that end sooner: it may follow several of those, and would else put them into an order.
     LateCall(OpId),
     Return(OpId),
     /// An event of the nemesis, by its number.
@@ -309,7 +310,7 @@ fn sorted(
     let fault = |number: &u32| (log.nemesis[*number as usize].time as i64, Moment::Nemesis(*number));
 
     // Each file is mostly in order, and the stable sort merges such runs in linear time.
-    calls.sort_by_key(call);
+    calls.sort_by_key(|op| (times(*op)[0], is_late(*op).then(|| times(*op)[1]), *op));
     returns.sort_by_key(ret);
     faults.sort_by_key(fault);
 

@@ -15,8 +15,8 @@ pub(super) struct Widening {
     pub(super) margin: i64,
     /// The part of the margin that lies before its start, if that is derived from its end.
     pub(super) lead: i64,
-    /// How much later than written it may have run as a whole, if its duration is finer than its time. A call at 10 ms
-    /// may have followed one at 5 ms that took 5.3 ms.
+    /// How much later than written it may have run as a whole, if its times are coarser than others of the log. A call
+    /// at 10 ms may have followed one at 5 ms that took 5.3 ms.
     pub(super) leeway: i64,
 }
 

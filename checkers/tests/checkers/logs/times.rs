@@ -192,6 +192,37 @@ fn a_coarse_call_and_a_fine_one_are_ordered_only_if_one_order_is_possible() {
 }
 
 #[test]
+fn a_coarse_call_with_a_written_end_may_have_begun_late_in_its_tick() {
+    let fine = timed_by("start_us,duration", "a,ok,write,1,4024,1001us\n");
+    let coarse = timed_by("start_ms,end_ms", "a,ok,read,,5,5\n");
+    assert_says(&mapped(&[&fine, &coarse], waiting_clients(), 0), "invalid", "line 2");
+}
+
+#[test]
+fn a_short_call_in_the_first_tick_of_a_long_one_leaves_their_client_in_order() {
+    let with_ends = timed_by("start_ms,end_ms", "a,ok,write,1,1,2\na,ok,read,,2,3\n");
+    let with_duration = timed_by("start_ms,duration", "a,ok,read,,1,19us\n");
+    assert_says(&mapped(&[&with_ends, &with_duration], waiting_clients(), 0), "invalid", "line 2");
+}
+
+#[test]
+fn a_coarse_call_follows_a_fine_one_although_it_has_no_order_with_the_next() {
+    let fine = timed_by("start_us,duration", "a,ok,write,1,2338,1001us\na,ok,write,2,3348,171us\n");
+    let coarse = timed_by("start_ms,duration", "a,ok,read,,3,113us\n");
+    assert_says(&mapped(&[&fine, &coarse], waiting_clients(), 0), "invalid", "line 2");
+}
+
+#[test]
+fn two_calls_of_no_duration_get_no_order_from_their_neighbours() {
+    let mut rows = ["a,ok,read,,0,2\n", "a,ok,write,1,2,2\n", "a,ok,read,1,2,2\n", "a,ok,read,1,2,3\n"];
+    for _ in 0..2 {
+        let log = timed_by("start_ms,end_ms", &rows.concat());
+        assert_eq!(super::verdict(&log, "sequential", 0), "valid", "{log}");
+        rows.reverse();
+    }
+}
+
+#[test]
 fn a_written_end_is_not_compared_with_a_written_start_of_the_same_tick() {
     let table = [
         ("start_ms,end_ms,duration", "a,ok,write,1,1,2,\na,ok,read,1,,2,0ms\n"),
