@@ -75,9 +75,7 @@ impl Trial<'_> {
             OrderUse::RealTime if has_intervals => self.on_loose(order, bounds),
             OrderUse::Nothing => self.on_timeline(&self.tight(order), bounds),
             // To follow an edge, a timeline may have to order calls of a client that have no order.
-            OrderUse::Clients if order.skew == 0 && !self.log.has_causes() && !order.has_edges() => {
-                self.on_timeline(&self.tight(order), bounds)
-            }
+            OrderUse::Clients if order.skew == 0 && !order.has_edges() => self.on_timeline(&self.tight(order), bounds),
             OrderUse::Clients => {
                 let tight = self.tight(order);
                 self.if_certain(self.on_timeline(&tight, bounds), &tight, order, bounds)

@@ -46,10 +46,6 @@ impl Call {
     }
 }
 
-fn is_any_widened(calls: &[Call]) -> bool {
-    calls.iter().any(|call| call.widening.margin > 0)
-}
-
 impl OperationLog {
     /// Returns true if its clients order more once they are [trusted](OperationLog::trust_clients).
     pub(crate) fn has_doubtful_client_order(&self) -> bool {
@@ -87,11 +83,16 @@ impl OperationLog {
             by_client[op.client as usize].push(node);
         }
 
-        let calls = by_client.into_iter().map(|nodes| Vec::from_iter(nodes.into_iter().map(|node| self.call(node))));
-        calls.filter(move |calls| is_wanted(is_any_widened(calls))).map(|mut calls| {
+        let wanted = by_client.into_iter().filter(move |nodes| is_wanted(nodes.iter().any(|it| self.is_widened(*it))));
+        wanted.map(|nodes| {
+            let mut calls = Vec::from_iter(nodes.into_iter().map(|node| self.call(node)));
             calls.sort_by_key(Call::rank);
             calls
         })
+    }
+
+    fn is_widened(&self, node: OpId) -> bool {
+        self.widening(self.node(node)).margin > 0
     }
 
     fn call(&self, node: OpId) -> Call {
@@ -175,7 +176,7 @@ impl OperationLog {
     }
 
     fn link(&self, calls: &[Call], edges: &mut Vec<Edge>) {
-        let is_widened = is_any_widened(calls);
+        let is_widened = calls.iter().any(|call| self.is_widened(call.node));
 
         // The calls that have ended as they are written, and whose last tick has not passed.
         let mut ended: Vec<Call> = Vec::new();

@@ -119,6 +119,7 @@ impl OperationLog {
             for op in &mut self.store.ops[file.ops.start as usize..file.ops.end as usize] {
                 let (earlier, later, leeway) = match op.timing {
                     Timing::Unmeasured => continue,
+                    // A start that is finer than its end says when the call began, so the call has no leeway.
                     Timing::WithEnd => (0, end - tick, if start < end { 0 } else { end - tick }),
                     Timing::StartAndDuration => (0, start + duration - tick, start - tick),
                     Timing::EndAndDuration => (duration, end - tick, end - tick),
