@@ -22,7 +22,7 @@ pub(super) fn of_run(
 ) -> Result<Option<Explanation>, Failure> {
     let Inquiry { symptom, tries, lab, budget, store } = inquiry;
     let goal = Goal::Symptom(symptom.clone());
-    let mut attempts = Attempts { lab, goal: &goal, seeds: Seeds::Near { tries }, cutoff: None, budget };
+    let mut attempts = Attempts::new(lab, &goal, Seeds::Near { tries }, budget);
 
     let steps = schedule.faults.iter().map(RecordedFault::as_drawn).collect();
     let script = omissions::only_injected(steps, &schedule.faults);

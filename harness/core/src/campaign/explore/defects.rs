@@ -14,7 +14,6 @@ use std::time::Duration;
 use grudge_reports::explanation::{Explanation, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
-use grudge_testbed::spec::require::Require;
 use grudge_testbed::store;
 use serde::Serialize;
 
@@ -189,19 +188,13 @@ impl SmallTest {
         let budget = Budget::of(time);
         let symptom = discovery.symptom();
 
-        // The result has few operations, and should be valid once the defect is mended. A number of the user stays.
-        let mut spec = discovery.spec.clone();
-        if spec.require.ok == Require::default().ok {
-            spec.require.ok = 1;
-        }
-
         // Where runs can branch, the explanation needs runs of its own. Elsewhere those of the shrinking give it.
         let can_branch = lab.abilities().can_branch;
         let time = if can_branch || lab.abilities().simulates_programs() { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);
 
         // The defect is reported with or without a small test.
-        let original = Original { spec: &spec, schedule: &discovery.schedule, moment: discovery.moment };
+        let original = Original { spec: &discovery.spec, schedule: &discovery.schedule, moment: discovery.moment };
         let end = shrinker.search(&original, &|_| {});
         let end = end.inspect_err(|failure| tracing::warn!("{symptom} could not be shrunk: {failure}"));
         let is_out_of_time = end.is_ok_and(|end| end.is_out_of_time);

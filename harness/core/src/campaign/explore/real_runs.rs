@@ -18,7 +18,7 @@ pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &Lab, budget: Budget) 
     let goal = &Goal::Symptom(symptom.clone());
 
     let test = adapted(TestSpec { record_files: false, ..test.clone() });
-    match (Attempts { lab, goal, seeds: Seeds::Near { tries: TRIES }, cutoff: None, budget }).run_one(&test) {
+    match Attempts::new(lab, goal, Seeds::Near { tries: TRIES }, budget).run_one(&test) {
         Ok(outcome) => Some(outcome.checked_tries()).filter(|tries| tries.runs > 0),
         Err(failure) => {
             tracing::warn!("{symptom} could not be tried on real processes: {failure}");

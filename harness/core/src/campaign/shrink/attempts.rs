@@ -9,6 +9,7 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
 
+use super::undecided::UndecidedChecks;
 use crate::campaign::symptom::{self, Symptom};
 use crate::lab::{Budget, Job, Lab, Trial};
 
@@ -76,6 +77,8 @@ pub(crate) struct Attempts<'a> {
     pub(crate) seeds: Seeds,
     /// Without one, each test has all its tries.
     pub(crate) cutoff: Option<Cutoff>,
+    /// If present, a failure counts only if its run has left no other checks undecided.
+    pub(crate) tolerated: Option<&'a UndecidedChecks>,
     pub(crate) budget: Budget,
 }
 
@@ -85,6 +88,8 @@ pub(crate) struct Outcome {
     pub(crate) tries: Tries,
     /// The number of those that were not checked to their end.
     unchecked: u32,
+    /// The number of failures that do not count, since they have left too much undecided.
+    discounted: u32,
     pub(crate) first_failure: Option<Trial>,
     /// The error of the first run that the harness could not finish. Such a run is no try.
     pub(super) refusal: Option<Failure>,
@@ -93,20 +98,21 @@ pub(crate) struct Outcome {
 /// The end of one run.
 enum Try {
     Failed(Box<Trial>),
+    /// It has failed, but has left a check undecided that is not [tolerated](Attempts::tolerated).
+    Discounted,
     Passed,
     Unchecked,
 }
 
 impl<'a> Attempts<'a> {
+    /// Returns attempts in which each test has all its tries, and every failure counts.
+    pub(crate) fn new(lab: &'a mut Lab, goal: &'a Goal, seeds: Seeds, budget: Budget) -> Attempts<'a> {
+        Attempts { lab, goal, seeds, cutoff: None, tolerated: None, budget }
+    }
+
     /// Returns the attempts that measure how a test fares with other seeds than its own.
     pub(crate) fn with_other_seeds(lab: &'a mut Lab, goal: &'a Goal) -> Attempts<'a> {
-        Attempts {
-            lab,
-            goal,
-            seeds: Seeds::Measuring { count: MEASURING_SEEDS },
-            cutoff: None,
-            budget: Budget::UNLIMITED,
-        }
+        Attempts::new(lab, goal, Seeds::Measuring { count: MEASURING_SEEDS }, Budget::UNLIMITED)
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {
@@ -137,10 +143,10 @@ impl<'a> Attempts<'a> {
             Some(Job { label, ..Job::from(TestSpec { seed, ..tests[label].clone() }) })
         });
 
-        let Attempts { goal, cutoff, budget, .. } = *self;
+        let Attempts { goal, cutoff, tolerated, budget, .. } = *self;
         let mut outcomes: Vec<Outcome> = tests.iter().map(|_| Outcome::default()).collect();
 
-        let examine = |trial| Ok(Try::of(trial, goal));
+        let examine = |trial| Ok(Try::of(trial, goal, tolerated));
         self.lab.run_each(jobs, budget, examine, |job, ended| {
             let outcome = &mut outcomes[job.label];
             match ended {
@@ -173,9 +179,10 @@ impl Cutoff {
 }
 
 impl Try {
-    fn of(trial: Trial, goal: &Goal) -> Try {
+    fn of(trial: Trial, goal: &Goal, tolerated: Option<&UndecidedChecks>) -> Try {
         if goal.is_met_by(&trial) {
-            Try::Failed(Box::new(trial))
+            let counts = tolerated.is_none_or(|checks| checks.cover(trial.judgements()));
+            if counts { Try::Failed(Box::new(trial)) } else { Try::Discounted }
         } else if symptom::doubt(trial.judgements(), &Symptom::of_trial(&trial)).is_some() {
             Try::Unchecked
         } else {
@@ -194,6 +201,10 @@ impl Outcome {
             // The run may have been cut short.
             _ if interrupt::requested() => {}
             Try::Passed => self.tries.add(false),
+            Try::Discounted => {
+                self.tries.add(false);
+                self.discounted += 1;
+            }
             Try::Unchecked => {
                 self.tries.add(false);
                 self.unchecked += 1;
@@ -201,9 +212,10 @@ impl Outcome {
         }
     }
 
-    /// Returns the tries that were checked to their end. The others would make a part that the test lacks look needed.
+    /// Returns the tries that were checked to their end, with all their failures. An unchecked run or a discounted
+    /// failure would otherwise make a part that the test lacks look needed.
     pub(crate) fn checked_tries(&self) -> Tries {
-        Tries { runs: self.tries.runs - self.unchecked, ..self.tries }
+        Tries { failed: self.tries.failed + self.discounted, runs: self.tries.runs - self.unchecked }
     }
 }
 
@@ -220,6 +232,15 @@ mod tests {
         assert_eq!(seeds(Seeds::Own { tries: 3 }), [2, 2, 2]);
         assert_eq!(seeds(Seeds::Near { tries: 3 }), [2, 3, 0]);
         assert_eq!(seeds(Seeds::OwnAndLowest { count: 4 }), [2, 0, 1, 3]);
+    }
+
+    #[test]
+    fn a_discounted_failure_still_shows_that_a_part_is_not_needed() {
+        let mut outcome = Outcome::default();
+        outcome.count(Try::Discounted);
+
+        assert_eq!(outcome.tries, Tries { failed: 0, runs: 1 });
+        assert_eq!(outcome.checked_tries(), Tries { failed: 1, runs: 1 });
     }
 
     #[test]

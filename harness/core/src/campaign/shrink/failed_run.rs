@@ -8,6 +8,7 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::schedule::{RecordedFault, ReplayTrigger, TargetMode};
 use grudge_testbed::nemesis::{Schedule, Trigger};
+use grudge_testbed::spec::require::Require;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::RunFolder;
 
@@ -25,6 +26,16 @@ pub(crate) struct Original<'a> {
 }
 
 impl Original<'_> {
+    /// Returns its test with a lower minimum of successful operations, unless the user has chosen one. A small test has
+    /// few operations, and should be valid once the defect is mended.
+    pub(super) fn requiring_few_operations(&self) -> TestSpec {
+        let mut spec = self.spec.clone();
+        if spec.require.ok == Require::default().ok {
+            spec.require.ok = 1;
+        }
+        spec
+    }
+
     /// Returns the faults that began before its violation showed.
     pub(super) fn early_faults(&self) -> impl Iterator<Item = &RecordedFault> {
         self.schedule.faults.iter().take_while(|fault| self.moment.is_none_or(|moment| fault.start <= moment))

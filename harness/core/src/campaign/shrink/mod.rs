@@ -4,6 +4,7 @@
 //!
 //! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
 //! A [`ShrunkTest`] is made of a run in which it has failed, and says how often it did.
+//! Its file also names the checks that are [undecided] in that run, since they may keep it from becoming valid.
 //! It is not the smallest possible test, but no single simplification known here makes it smaller,
 //! unless the time limit was reached first. Where runs repeat exactly, it does not depend on the number of threads,
 //! unless that limit is reached.
@@ -38,6 +39,7 @@ mod shrunk_test;
 #[cfg(test)]
 mod tests;
 mod time_limit;
+mod undecided;
 
 pub(crate) use attempts::Goal;
 pub(crate) use failed_run::Original;

@@ -42,6 +42,8 @@ pub(super) struct Policy {
     pub(super) passes: &'static [Pass],
     /// Set if a candidate loses the steps that a run has not come to.
     pub(super) drops_missed_steps: bool,
+    /// Set if a candidate must not leave a check [undecided](super::undecided) that the test before it has decided.
+    pub(super) keeps_checks_decided: bool,
     /// The most candidates that are run together. Of these, the one that fails most often is chosen.
     pub(super) rivals: usize,
     pub(super) seeds: Seeds,
@@ -93,6 +95,7 @@ impl Policy {
             trusts_original: false,
             passes: &passes::ALL,
             drops_missed_steps: false,
+            keeps_checks_decided: true,
             rivals: 1,
             seeds: Seeds::OwnAndLowest { count },
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
@@ -126,6 +129,7 @@ impl Policy {
             trusts_original: false,
             passes: &passes::ALL,
             drops_missed_steps: true,
+            keeps_checks_decided: true,
             rivals: 1,
             seeds: Seeds::Own { tries },
             enough: Some(1),
@@ -145,6 +149,8 @@ impl Policy {
             trusts_original: false,
             passes: &[omissions::candidates],
             drops_missed_steps: false,
+            // Runs that share the processors leave checks undecided by chance.
+            keeps_checks_decided: false,
             rivals: usize::MAX,
             seeds: Seeds::Near { tries: TRIES_OF_AN_EPISODE },
             enough: None,

@@ -16,6 +16,7 @@ use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
 use super::policy::{Confirmation, Origin, Policy};
 use super::shrunk_test::RELIABLE;
 use super::time_limit::TimeLimit;
+use super::undecided::UndecidedChecks;
 use super::{
     CandidateRunner, Original, Reliability, SearchStats, ShrinkSearch, ShrunkTest, episodes, missed_steps, omissions,
 };
@@ -74,6 +75,7 @@ impl Shrinker {
         on_smaller: &dyn Fn(&TestSpec),
     ) -> Result<SearchEnd, Failure> {
         let Policy { starts, trusts_original, passes, pruning, .. } = self.policy;
+        let original = &Original { spec: &original.requiring_few_operations(), ..*original };
 
         let thinned = self.thin_out(original, on_smaller);
         let starts = match self.last_failure() {
@@ -193,11 +195,13 @@ impl Shrinker {
 
     /// Runs candidates as far as the time allows.
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Option<Cutoff>) -> Result<Vec<Outcome>, Failure> {
+        let smallest = self.last_failure().filter(|_| self.policy.keeps_checks_decided);
+        let tolerated = smallest.map(|trial| UndecidedChecks::of(trial.judgements()));
         let Shrinker { lab, goal, policy, time, .. } = self;
 
         // The lab also knows how long a cluster takes to start and to end.
         let budget = if policy.always_runs_once { Budget::UNLIMITED } else { time.budget };
-        let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, budget };
+        let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, tolerated: tolerated.as_ref(), budget };
         attempts.run_if(tests, &mut |test| time.start(test.time))
     }
 
@@ -269,7 +273,7 @@ impl Shrinker {
 
         for _ in 0..MEASURING_BATCHES {
             let seeds = Seeds::Own { tries: RELIABLE.runs - tries.runs };
-            let mut attempts = Attempts { lab, goal, seeds, cutoff: None, budget: Budget::UNLIMITED };
+            let mut attempts = Attempts::new(lab, goal, seeds, Budget::UNLIMITED);
 
             match attempts.run_if(slice::from_ref(&failed.spec), &mut |_| time.budget.fits(failed.took)) {
                 Ok(outcomes) => {

@@ -4,12 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::campaign::example_test;
+use grudge_checkers::verdict::Verdict;
 use grudge_reports::CheckRecord;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::{Fault, KillFault, PartitionFault, PartitionShape, PauseFault, Targets};
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::{FailpointStop, LeaderDiscovery, Schedule, Step, Trigger};
 use grudge_testbed::spec::TestSpec;
+use grudge_testbed::spec::require::Require;
 use jiff::SignedDuration;
 
 use super::{CandidateRunner, Goal, Origin, Original, ShrinkSearch, Shrinker, omissions, passes, scripted};
@@ -211,32 +213,92 @@ const STALE_READ: &str = "system = 'raft'\nbugs = ['raft-stale-read']\nnodes = 3
                           rate = 40.0\ntime = '1500ms'\nseed = 1\n\
                           [[script]]\nwhen = { at = '200ms' }\nfault = { partition = 'leader' }";
 
-/// Shrinks that test, and returns the text of the result's file.
-fn shrunk_stale_read(jobs: usize, origin: Origin, time: Duration) -> Option<String> {
-    let spec = TestSpec::parse(Path::new("test.toml"), STALE_READ).expect("a test");
+/// A test that still fails with very few operations.
+const EARLY_CONTAINER: &str = "system = 'zab'\nbugs = ['zab-container-early']\nworkload = 'container'\nfaults = []\n\
+                               nodes = 3\nconcurrency = 2\nrate = 20.0\ntime = '2s'\nseed = 0";
+
+fn parsed(test: &str) -> TestSpec {
+    TestSpec::parse(Path::new("test.toml"), test).expect("a test")
+}
+
+/// Runs a test that fails, and returns a shrinker for its findings, with its faults.
+fn shrinker_for(spec: &TestSpec, jobs: usize, origin: Origin, time: Duration) -> (Shrinker, Schedule) {
     let mut lab = Lab::simulator(Some(jobs));
     let trial = lab.run_one(spec.clone()).expect("it runs");
     let schedule = trial.schedule().expect("it is in memory");
 
     let findings = Findings::of(trial.judgements());
     assert!(!findings.is_valid(), "the planted bug shows");
+    (Shrinker::new(lab, Goal::Findings(findings), origin, time), schedule)
+}
 
-    let mut shrinker = Shrinker::new(lab, Goal::Findings(findings), origin, time);
+/// Shrinks a test, and returns the text of the result's file.
+fn shrunk(test: &str, jobs: usize, origin: Origin, time: Duration) -> Option<String> {
+    let spec = parsed(test);
+    let (mut shrinker, schedule) = shrinker_for(&spec, jobs, origin, time);
+
     shrinker.search(&Original { spec: &spec, schedule: &schedule, moment: None }, &|_| {}).expect("it can be run");
     Some(shrinker.confirm(&|_| {}).expect("it can be run")?.text().expect("it can be written"))
 }
 
 #[test]
+fn a_small_test_with_few_operations_is_valid_without_its_bug() {
+    let small = shrunk(EARLY_CONTAINER, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
+    let mended =
+        Lab::simulator(None).run_one(TestSpec { bugs: Default::default(), ..parsed(&small) }).expect("it runs");
+
+    assert!(mended.operations() < Require::default().ok, "{small}");
+    assert_eq!(mended.verdict(), Verdict::Valid, "{small}");
+}
+
+#[test]
+fn a_small_test_keeps_a_minimum_of_operations_that_the_user_has_chosen() {
+    let test = format!("require.ok = 12\n{EARLY_CONTAINER}");
+    let small = shrunk(&test, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
+    let mended =
+        Lab::simulator(None).run_one(TestSpec { bugs: Default::default(), ..parsed(&small) }).expect("it runs");
+
+    assert_eq!((mended.spec.require.ok, mended.verdict()), (12, Verdict::Valid), "{small}");
+}
+
+/// Returns the test of the stale read with a last step whose trigger never comes.
+fn with_missed_step() -> TestSpec {
+    let missed = "when = { acknowledged = 100000 }\nwithin = '100ms'\nfault = { kill = 'one' }";
+    parsed(&format!("{STALE_READ}\n[[script]]\n{missed}"))
+}
+
+#[test]
+fn a_candidate_that_misses_a_step_does_not_replace_a_test_that_misses_none() {
+    let whole = parsed(STALE_READ);
+    let (mut shrinker, _) = shrinker_for(&whole, 1, Origin::Test { tries: 2 }, Duration::MAX);
+    let mut is_accepted = |test: &TestSpec| shrinker.still_fails(test).expect("it can be run").is_some();
+
+    assert!(is_accepted(&with_missed_step()), "it is better than no test");
+    assert!(is_accepted(&whole));
+    assert!(!is_accepted(&with_missed_step()));
+}
+
+#[test]
+fn the_file_of_a_small_test_names_a_check_that_is_undecided() {
+    let (mut shrinker, _) = shrinker_for(&parsed(STALE_READ), 1, Origin::Test { tries: 2 }, Duration::MAX);
+    shrinker.still_fails(&with_missed_step()).expect("it can be run");
+
+    let small = shrinker.confirm(&|_| {}).expect("it can be run").expect("it has failed");
+    let text = small.text().expect("it can be written");
+    assert!(text.contains("\n# unknown: faults: a fault was not injected"), "{text}");
+}
+
+#[test]
 fn the_small_test_does_not_depend_on_the_number_of_threads() {
-    let small = |jobs| shrunk_stale_read(jobs, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
+    let small = |jobs| shrunk(STALE_READ, jobs, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
     assert_eq!(small(1), small(3));
 }
 
 #[test]
 fn without_time_only_a_search_gets_a_test_which_is_the_original() {
-    assert_eq!(shrunk_stale_read(1, Origin::Test { tries: 2 }, Duration::ZERO), None);
+    assert_eq!(shrunk(STALE_READ, 1, Origin::Test { tries: 2 }, Duration::ZERO), None);
 
-    let original = shrunk_stale_read(1, Origin::Search, Duration::ZERO).expect("it fails with its seed");
+    let original = shrunk(STALE_READ, 1, Origin::Search, Duration::ZERO).expect("it fails with its seed");
     assert!(original.contains("# failed in 1 of 1 runs") && original.contains("12 workers"), "{original}");
 }
 
