@@ -26,8 +26,8 @@ pub(crate) struct Original<'a> {
 }
 
 impl Original<'_> {
-    /// Returns its test with a lower minimum of successful operations, unless the user has chosen one. A small test has
-    /// few operations, and should be valid once the defect is mended.
+    /// Returns its test with a lower minimum of successful operations, if it has the default. A small test has few
+    /// operations, and should be valid once the defect is mended.
     pub(super) fn requiring_few_operations(&self) -> TestSpec {
         let mut spec = self.spec.clone();
         if spec.require.ok == Require::default().ok {

@@ -17,8 +17,6 @@ use super::Reliability;
 const WIDTH: usize = 116;
 /// The beginning of a line with a failed check.
 const INVALID: &str = "invalid: ";
-/// The beginning of a line with a check that has no verdict.
-const UNKNOWN: &str = "unknown: ";
 /// The beginning of a line with the name of a finding.
 const FINDING: &str = "finding: ";
 
@@ -40,8 +38,7 @@ pub(super) fn text_with(
     Ok(header(spec, judgements, command, reliability) + &test_text(spec)?)
 }
 
-/// Returns the comments at the top of the file: the bugs, the checks that are not valid, the size of the test and its
-/// steps.
+/// Returns the comments at the top of the file: the bugs, the failed checks, the size of the test and its steps.
 fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str, reliability: Option<Reliability>) -> String {
     let mut text = String::new();
     let bugs: Vec<String> = spec.bugs.iter().map(value_name).collect();
@@ -50,13 +47,11 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str, reliabilit
         let _ = writeln!(text, "# bug: {}", bugs.join(", "));
     }
 
-    for judged in judgements.iter().filter(|judged| !judged.finding) {
-        let (beginning, reason) = match &judged.verdict {
-            Verdict::Valid => continue,
-            Verdict::Invalid { witness } => (INVALID, &witness.reason),
-            Verdict::Unknown { reason } => (UNKNOWN, reason),
-        };
-        comment(&mut text, &format!("{beginning}{}: {}", judged.checker, first_line(reason)));
+    for judged in judgements {
+        if let (false, Verdict::Invalid { witness }) = (judged.finding, &judged.verdict) {
+            let first = first_line(&witness.reason);
+            comment(&mut text, &format!("{INVALID}{}: {first}", judged.checker));
+        }
     }
 
     // A name stands on one line, however long it is, so that it can be copied and read back.

@@ -4,7 +4,6 @@
 //!
 //! The result fails as the original did: the checks that failed before fail again, with the same anomaly or crash.
 //! A [`ShrunkTest`] is made of a run in which it has failed, and says how often it did.
-//! Its file also names the checks that are [undecided] in that run, since they may keep it from becoming valid.
 //! It is not the smallest possible test, but no single simplification known here makes it smaller,
 //! unless the time limit was reached first. Where runs repeat exactly, it does not depend on the number of threads,
 //! unless that limit is reached.
@@ -15,7 +14,7 @@
 //! [search] begins with a script of the recorded faults that fails. A [pass](passes) lists simpler candidates, the
 //! boldest first; one that still fails replaces the test, and the pass is repeated. All passes run in turn until none
 //! helps any more. Every candidate is smaller than the test from which it was made, so this ends. A candidate that the
-//! harness refuses is skipped.
+//! harness refuses is skipped, and so is one that leaves more checks [undecided] than the test.
 //!
 //! The [`Shrinker`] runs the candidates in a lab, each [several times](attempts). Its [policy] says which passes are
 //! used, how often a candidate must fail, and how the result is confirmed.

@@ -15,8 +15,9 @@ use super::{node_id, omissions};
 pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
-/// lost half of its faults.
-pub(super) const ALL: [Pass; 10] = [
+/// lost half of its faults. Only [`without_early_end`] comes before them, since it shows what they leave undecided.
+pub(super) const ALL: [Pass; 11] = [
+    without_early_end,
     shorter_time,
     lower_rate,
     fewer_faults,
@@ -30,8 +31,8 @@ pub(super) const ALL: [Pass; 10] = [
 ];
 
 /// The passes that have few candidates, and matter most to a reader.
-pub(super) const COARSE: [Pass; 5] =
-    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
+pub(super) const COARSE: [Pass; 6] =
+    [without_early_end, fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
 
 /// Of more faults than these, it takes too long to leave out one at a time.
 const FEW_FAULTS: usize = 4;
@@ -40,6 +41,11 @@ const FEW_FAULTS: usize = 4;
 const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_000, 7_000, 10_000];
 /// The smallest cluster that tolerates the loss of a node.
 const MIN_NODES: usize = 3;
+
+/// Lets a test go on after a violation, as it will run to its end once the defect is mended.
+fn without_early_end(spec: &TestSpec) -> Vec<TestSpec> {
+    Vec::from_iter(spec.fail_fast.then(|| TestSpec { fail_fast: false, ..spec.clone() }))
+}
 
 /// Removes half of the faults, a quarter, …, one.
 pub(super) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {

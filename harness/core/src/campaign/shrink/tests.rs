@@ -15,7 +15,7 @@ use grudge_testbed::spec::require::Require;
 use jiff::SignedDuration;
 
 use super::{CandidateRunner, Goal, Origin, Original, ShrinkSearch, Shrinker, omissions, passes, scripted};
-use crate::lab::Lab;
+use crate::lab::{Lab, Trial};
 
 /// Fails if the condition holds, for a limited number of candidates.
 struct Fake {
@@ -241,51 +241,50 @@ fn shrunk(test: &str, jobs: usize, origin: Origin, time: Duration) -> Option<Str
     Some(shrinker.confirm(&|_| {}).expect("it can be run")?.text().expect("it can be written"))
 }
 
+/// Shrinks a test, and runs the result without its bug.
+fn shrunk_and_mended(test: &str) -> Trial {
+    let small = shrunk(test, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
+    let mut spec = parsed(&small);
+    spec.bugs.clear();
+    Lab::simulator(None).run_one(spec).expect("it runs")
+}
+
 #[test]
 fn a_small_test_with_few_operations_is_valid_without_its_bug() {
-    let small = shrunk(EARLY_CONTAINER, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
-    let mended =
-        Lab::simulator(None).run_one(TestSpec { bugs: Default::default(), ..parsed(&small) }).expect("it runs");
+    let mended = shrunk_and_mended(EARLY_CONTAINER);
 
-    assert!(mended.operations() < Require::default().ok, "{small}");
-    assert_eq!(mended.verdict(), Verdict::Valid, "{small}");
+    assert!(mended.operations() < Require::default().ok, "{:?}", mended.spec);
+    assert_eq!(mended.verdict(), Verdict::Valid, "{:?}", mended.spec);
 }
 
 #[test]
-fn a_small_test_keeps_a_minimum_of_operations_that_the_user_has_chosen() {
-    let test = format!("require.ok = 12\n{EARLY_CONTAINER}");
-    let small = shrunk(&test, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
-    let mended =
-        Lab::simulator(None).run_one(TestSpec { bugs: Default::default(), ..parsed(&small) }).expect("it runs");
-
-    assert_eq!((mended.spec.require.ok, mended.verdict()), (12, Verdict::Valid), "{small}");
+fn a_small_test_meets_a_minimum_of_operations_that_the_user_has_chosen() {
+    let mended = shrunk_and_mended(&format!("require.ok = 12\n{EARLY_CONTAINER}"));
+    assert_eq!((mended.spec.require.ok, mended.verdict()), (12, Verdict::Valid), "{:?}", mended.spec);
 }
 
-/// Returns the test of the stale read with a last step whose trigger never comes.
-fn with_missed_step() -> TestSpec {
-    let missed = "when = { acknowledged = 100000 }\nwithin = '100ms'\nfault = { kill = 'one' }";
-    parsed(&format!("{STALE_READ}\n[[script]]\n{missed}"))
+#[test]
+fn the_early_end_of_a_run_does_not_hide_that_a_candidate_has_too_few_operations() {
+    let test = "system = 'paxos'\nbugs = ['paxos-own-value']\nnodes = 3\nrate = 30.0\ntime = '4s'\nseed = 1\n\
+                fail-fast = true\nrequire.ok = 30\n\
+                script = [{ when = { acknowledged = 20 }, fault = { kill = 'all' }, hold = '300ms' }]";
+
+    let mended = shrunk_and_mended(test);
+    assert_eq!(mended.verdict(), Verdict::Valid, "{:?}", mended.spec);
 }
 
 #[test]
 fn a_candidate_that_misses_a_step_does_not_replace_a_test_that_misses_none() {
     let whole = parsed(STALE_READ);
+    let never = "when = { acknowledged = 100000 }\nwithin = '100ms'\nfault = { kill = 'one' }";
+    let with_missed_step = parsed(&format!("{STALE_READ}\n[[script]]\n{never}"));
+
     let (mut shrinker, _) = shrinker_for(&whole, 1, Origin::Test { tries: 2 }, Duration::MAX);
     let mut is_accepted = |test: &TestSpec| shrinker.still_fails(test).expect("it can be run").is_some();
 
-    assert!(is_accepted(&with_missed_step()), "it is better than no test");
+    assert!(is_accepted(&with_missed_step), "it is better than no test");
     assert!(is_accepted(&whole));
-    assert!(!is_accepted(&with_missed_step()));
-}
-
-#[test]
-fn the_file_of_a_small_test_names_a_check_that_is_undecided() {
-    let (mut shrinker, _) = shrinker_for(&parsed(STALE_READ), 1, Origin::Test { tries: 2 }, Duration::MAX);
-    shrinker.still_fails(&with_missed_step()).expect("it can be run");
-
-    let small = shrinker.confirm(&|_| {}).expect("it can be run").expect("it has failed");
-    let text = small.text().expect("it can be written");
-    assert!(text.contains("\n# unknown: faults: a fault was not injected"), "{text}");
+    assert!(!is_accepted(&with_missed_step));
 }
 
 #[test]
