@@ -40,9 +40,8 @@ pub(super) struct Policy {
     /// Set if the original test is known to fail here with its seed, so that it serves if none of those does.
     pub(super) trusts_original: bool,
     pub(super) passes: &'static [Pass],
-    /// Set if a candidate loses the steps that a run has not come to.
-    pub(super) drops_missed_steps: bool,
-    /// Set if a candidate must not leave a check [undecided](super::undecided) that the test before it has decided.
+    /// Set if the result should be valid once the defect is mended. A candidate then loses the steps that a run has not
+    /// come to, and must not leave a check [undecided](super::undecided) that the test before it has decided.
     pub(super) keeps_checks_decided: bool,
     /// The most candidates that are run together. Of these, the one that fails most often is chosen.
     pub(super) rivals: usize,
@@ -94,7 +93,6 @@ impl Policy {
             starts: |original| failed_run::scripted(original.spec, original.schedule),
             trusts_original: false,
             passes: &passes::ALL,
-            drops_missed_steps: false,
             keeps_checks_decided: true,
             rivals: 1,
             seeds: Seeds::OwnAndLowest { count },
@@ -115,7 +113,6 @@ impl Policy {
             trusts_original: true,
             thins_out: true,
             passes: &passes::COARSE,
-            drops_missed_steps: true,
             enough: Some(2),
             confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
             ..Policy::by_seeds(FEW_SEEDS)
@@ -128,7 +125,6 @@ impl Policy {
             starts: |original| failed_run::scripted_with_round_times(original.spec, original.schedule),
             trusts_original: false,
             passes: &passes::ALL,
-            drops_missed_steps: true,
             keeps_checks_decided: true,
             rivals: 1,
             seeds: Seeds::Own { tries },
@@ -148,7 +144,6 @@ impl Policy {
             starts: episodes::suspects,
             trusts_original: false,
             passes: &[omissions::candidates],
-            drops_missed_steps: false,
             // Runs that share the processors leave checks undecided by chance.
             keeps_checks_decided: false,
             rivals: usize::MAX,

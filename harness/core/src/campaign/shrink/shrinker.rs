@@ -217,9 +217,9 @@ impl Shrinker {
     }
 
     /// Returns a candidate that is shorter than the last failure without the steps that would come after its end. With
-    /// them, it would go into overtime and last as long as before.
+    /// them, it would miss them, or go into overtime and last as long as before.
     fn without_late_steps(&self, candidate: &TestSpec) -> TestSpec {
-        if self.policy.drops_missed_steps
+        if self.policy.keeps_checks_decided
             && let Some(last) = self.last_failure()
             && last.spec.time > candidate.time
             && last.spec.script == candidate.script
@@ -233,7 +233,7 @@ impl Shrinker {
     /// Returns the smallest candidate without the steps that its run has missed, if it fails without them. With them,
     /// it would be `unknown` once the defect is mended.
     fn without_missed_steps(&mut self) -> Option<TestSpec> {
-        let last = self.last_failure().filter(|_| self.policy.drops_missed_steps)?;
+        let last = self.last_failure().filter(|_| self.policy.keeps_checks_decided)?;
         let shorter = missed_steps::without(&last.spec, &last.faults())?;
         self.still_fails(&shorter).ok().flatten()
     }
