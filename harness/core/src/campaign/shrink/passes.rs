@@ -15,10 +15,10 @@ use super::{node_id, omissions};
 pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
-/// lost half of its faults. Only [`without_early_end`] comes before them, since it shows what they leave undecided.
+/// lost half of its faults.
 pub(super) const ALL: [Pass; 11] = [
-    without_early_end,
     shorter_time,
+    without_early_end,
     lower_rate,
     fewer_faults,
     fewer_rounds,
@@ -32,7 +32,7 @@ pub(super) const ALL: [Pass; 11] = [
 
 /// The passes that have few candidates, and matter most to a reader.
 pub(super) const COARSE: [Pass; 6] =
-    [without_early_end, fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
+    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, without_early_end, fewer_nodes];
 
 /// Of more faults than these, it takes too long to leave out one at a time.
 const FEW_FAULTS: usize = 4;
@@ -41,11 +41,6 @@ const FEW_FAULTS: usize = 4;
 const ROUND_MILLIS: [u64; 11] = [0, 50, 100, 200, 500, 1_000, 2_000, 3_000, 5_000, 7_000, 10_000];
 /// The smallest cluster that tolerates the loss of a node.
 const MIN_NODES: usize = 3;
-
-/// Lets a test go on after a violation, as it will run to its end once the defect is mended.
-fn without_early_end(spec: &TestSpec) -> Vec<TestSpec> {
-    Vec::from_iter(spec.fail_fast.then(|| TestSpec { fail_fast: false, ..spec.clone() }))
-}
 
 /// Removes half of the faults, a quarter, …, one.
 pub(super) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
@@ -94,6 +89,15 @@ fn shorter_time(spec: &TestSpec) -> Vec<TestSpec> {
 
     let lengths = distinct(cut.into_iter().filter(|cut| *cut > 0 && SignedDuration::from_secs(*cut) < spec.time));
     lengths.into_iter().map(|cut| TestSpec { time: SignedDuration::from_secs(cut), ..spec.clone() }).collect()
+}
+
+/// Lets a test go on after a violation, as it will once the defect is mended. An early end hides that a test is too
+/// short for its checks, so it may get some time back. That happens only once.
+fn without_early_end(spec: &TestSpec) -> Vec<TestSpec> {
+    if !spec.fail_fast {
+        return Vec::new();
+    }
+    [1, 2, 4].map(|factor| TestSpec { fail_fast: false, time: spec.time * factor, ..spec.clone() }).into()
 }
 
 /// Reduces the cluster to three nodes. Higher node numbers are mapped to these.

@@ -274,6 +274,18 @@ fn the_early_end_of_a_run_does_not_hide_that_a_candidate_has_too_few_operations(
 }
 
 #[test]
+fn a_test_that_ends_early_is_shortened_before_it_runs_to_its_end() {
+    let mut runner = Fake::new(|spec| {
+        assert!(spec.fail_fast || spec.time < SignedDuration::from_mins(1), "it would take {:#}", spec.time);
+        spec.time >= SignedDuration::from_secs(5)
+    });
+
+    let small =
+        shrink(TestSpec { fail_fast: true, time: SignedDuration::from_hours(1), ..example_test() }, &mut runner);
+    assert_eq!((small.fail_fast, small.time), (false, SignedDuration::from_secs(5)));
+}
+
+#[test]
 fn a_candidate_that_misses_a_step_does_not_replace_a_test_that_misses_none() {
     let whole = parsed(STALE_READ);
     let never = "when = { acknowledged = 100000 }\nwithin = '100ms'\nfault = { kill = 'one' }";
