@@ -1,5 +1,6 @@
 //! The passes, each of which simplifies a test in one way. Each lists candidates, the boldest first. Every candidate is
 //! smaller than the test in something that can only shrink: a count, a time, or the length of its description.
+//! The exception is [`without_early_end`].
 
 use std::time::Duration;
 
