@@ -19,7 +19,7 @@ use serde_json::json;
 use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::transactions::transfers;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
@@ -27,6 +27,7 @@ pub(crate) const BANK: WorkloadInfo = WorkloadInfo {
     name: "bank",
     summary: "transfers between accounts; each must be atomic, so that every read finds the same total",
     like: None,
+    declared: &[Declaration::reads_and_writes("transfer"), Declaration::reads("read"), Declaration::reads("audit")],
     takes_locks: false,
     program: Program::Transactions(&transfers::Transfers),
     build,

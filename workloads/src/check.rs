@@ -4,16 +4,17 @@
 //! anomaly. That passes the [gate](grudge_checkers::gate), as in `grudge check`: an operation that the check does not
 //! know, or a history in which no answer could have been wrong, makes the verdict `unknown`.
 
+mod failed_assertion;
 mod passed_over;
+mod record;
 
-use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::diagnosis::{Diagnosis, Violation};
+use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::gate::{Assumptions, RunGate, Scope};
 use grudge_checkers::history::{History, Operation, Process};
 use grudge_checkers::judgement::Checking;
@@ -23,10 +24,11 @@ use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::transactions::Isolation;
 use grudge_checkers::verdict::{Verdict, Witness};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use self::failed_assertion::FailedAssertion;
 use self::passed_over::RemainingEvents;
+pub use self::record::{CheckRecord, Doubt, FailedNode, FailureClass, Warning, overall};
 use crate::plan::{self, Searched};
 
 /// The reason why a check of final reads has no verdict.
@@ -34,104 +36,6 @@ const NO_FINAL_READS: &str = "the run ended before every worker had made its fin
 
 /// Limits of an informational check, which may not take as long as a required one.
 pub(crate) const INFORMATIONAL: Limits = Limits { time: Duration::from_secs(10), memory: 100 << 20 };
-
-/// The reason why a check or a run is not valid, from the most to the least telling.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FailureClass {
-    /// A check of safety has failed, or a node has crashed.
-    Violation,
-    /// The system did not recover.
-    Liveness,
-    /// The machine ran out of processor time or memory, and no violation was found.
-    Overload,
-    /// Too few operations have succeeded.
-    TooLittle,
-    /// A check could not decide, or a fault was not proven.
-    Inconclusive,
-    /// Grudge has failed.
-    Harness,
-}
-
-impl fmt::Display for FailureClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
-}
-
-/// The result of one check, as `results.json` holds it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct CheckRecord {
-    /// The name of the check: `linearizable cas-register`.
-    pub checker: String,
-    /// Its verdict.
-    #[serde(flatten)]
-    pub verdict: Verdict,
-    /// The class of the failure. It is absent if the verdict is valid, and in records of earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub class: Option<FailureClass>,
-    /// The name of the anomaly. It is absent unless the verdict is invalid, and in records of earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub anomaly: Option<String>,
-    /// What tells it from other failures with that anomaly: the kind of a wrong read, the words of a fatal log line, or
-    /// the error that persists. Like the anomaly, it is a part of the fingerprint.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detail: Option<String>,
-    /// The second of the run at which a violation without a counterexample was seen, if that is known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub moment: Option<f64>,
-    /// An example of each other anomaly that it has found. It is absent if the check ends at its first violation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub further: Option<Vec<Violation>>,
-    /// Set if the check is informational and does not affect the run's verdict.
-    pub finding: bool,
-    /// Measurements beside the verdict, such as the strongest level that held.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub notes: Vec<String>,
-}
-
-impl CheckRecord {
-    /// Records a check of safety that counts for the run's verdict: it finds a violation or is inconclusive.
-    #[must_use]
-    pub fn new(checker: &str, diagnosis: Diagnosis) -> CheckRecord {
-        let Diagnosis { verdict, anomaly, detail, further, notes, .. } = diagnosis;
-        let class = match verdict {
-            Verdict::Valid => None,
-            Verdict::Unknown { .. } => Some(FailureClass::Inconclusive),
-            Verdict::Invalid { .. } => Some(FailureClass::Violation),
-        };
-        CheckRecord {
-            checker: checker.to_owned(),
-            verdict,
-            class,
-            anomaly,
-            detail,
-            moment: None,
-            further,
-            finding: false,
-            notes,
-        }
-    }
-
-    /// Returns the names of all anomalies that it has found.
-    pub fn anomalies(&self) -> impl Iterator<Item = &str> {
-        let further = self.further.iter().flatten().map(|violation| violation.anomaly.as_str());
-        self.anomaly.as_deref().into_iter().chain(further)
-    }
-
-    /// Records a required check that has no names for its anomalies.
-    #[must_use]
-    pub fn required(checker: &str, verdict: Verdict) -> CheckRecord {
-        CheckRecord::new(checker, Diagnosis::unnamed(verdict))
-    }
-}
-
-/// Returns the worst verdict of the checks that are not informational.
-#[must_use]
-pub fn overall(records: &[CheckRecord]) -> Verdict {
-    let required = records.iter().filter(|record| !record.finding);
-    required.fold(Verdict::Valid, |worst, record| worst.worst(record.verdict.clone()))
-}
 
 /// One check of a run's history.
 pub struct Check {

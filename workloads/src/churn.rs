@@ -20,13 +20,14 @@ use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
 use crate::members;
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const CHURN: WorkloadInfo = WorkloadInfo {
     name: "churn",
     summary: "nodes join and leave a group; in the end all members must know who is one",
     like: None,
+    declared: &[Declaration::writes("join"), Declaration::writes("leave"), Declaration::reads("members")],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

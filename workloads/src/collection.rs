@@ -35,14 +35,19 @@ use crate::client::Program;
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::second_reads::SecondReads;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
+
+/// The operations of all workloads of sets.
+pub(crate) const SET_OPERATIONS: &[Declaration] =
+    &[Declaration::writes("add"), Declaration::reads("read"), Declaration::reads("read-local")];
 
 pub(crate) const SETS: WorkloadInfo = WorkloadInfo {
     name: "set",
     summary: "add unique elements and read whole sets; checked for lost and unexpected elements",
     like: None,
+    declared: SET_OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| {
@@ -58,6 +63,7 @@ pub(crate) const PAIRS: WorkloadInfo = WorkloadInfo {
     name: "multi",
     summary: "write two keys in one transaction and read both; checked for partial (fractured) reads",
     like: None,
+    declared: &[Declaration::writes("write"), Declaration::reads("read")],
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| behaviour(setup, MULTI, check_pairs()).with_integrity(setup, Shape::Pairs, Freshness::MayBeStale),

@@ -23,7 +23,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
-use crate::operation::{Invocation, LEASE_NOT_FOUND};
+use crate::operation::{Declaration, Invocation, LEASE_NOT_FOUND};
 use crate::workload::{Behaviour, WorkloadInfo};
 
 /// An ended lease may exist so much longer than twice its time to live: elections, and a busy machine.
@@ -33,6 +33,12 @@ pub(crate) const LEASES: WorkloadInfo = WorkloadInfo {
     name: "lease",
     summary: "grant, renew, check and revoke leases; checked for leases that expire early",
     like: None,
+    declared: &[
+        Declaration::reads_and_writes("grant"),
+        Declaration::reads_and_writes("renew"),
+        Declaration::reads("check"),
+        Declaration::writes("revoke"),
+    ],
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| {

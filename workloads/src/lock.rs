@@ -22,13 +22,18 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Length, Next, PerWorker, Worker};
 use crate::keys::KeyPool;
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
 pub(crate) const LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock",
     summary: "acquire and release locks, and write with their fencing tokens; no write with an old token may succeed",
     like: None,
+    declared: &[
+        Declaration::reads_and_writes("acquire"),
+        Declaration::reads_and_writes("prove"),
+        Declaration::writes("release"),
+    ],
     takes_locks: true,
     program: Program::PerProtocol,
     build: |setup| {
@@ -42,6 +47,11 @@ pub(crate) const UNFENCED: WorkloadInfo = WorkloadInfo {
     name: "lock-unfenced",
     summary: "acquire and release locks without fencing; checked for mutual exclusion, which a lease-based lock cannot guarantee",
     like: None,
+    declared: &[
+        Declaration::reads_and_writes("acquire"),
+        Declaration::reads("work").local(),
+        Declaration::writes("release"),
+    ],
     takes_locks: true,
     program: Program::PerProtocol,
     build: |setup| {

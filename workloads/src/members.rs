@@ -19,13 +19,14 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::final_reads::FinalReads;
 use crate::generator::{Build, Draw};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, WorkloadInfo};
 
 pub(crate) const MEMBERS: WorkloadInfo = WorkloadInfo {
     name: "members",
     summary: "read each node's view of the group; killed nodes must be found dead, and in the end all alive",
     like: None,
+    declared: &[Declaration::reads("members")],
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| {

@@ -15,13 +15,14 @@ use serde_json::json;
 use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const PERSISTENT_WATCH: WorkloadInfo = WorkloadInfo {
     name: "persistent-watch",
     summary: "write keys under persistent and recursive watches; each change must have one event, before it can be read",
     like: None,
+    declared: &[Declaration::writes("write"), Declaration::reads("count-events")],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::check::Check;
 use crate::client::{Program, Reads};
 use crate::generator::{Boxed, Build, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::register;
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
@@ -29,6 +29,12 @@ pub(crate) const RECONFIG: WorkloadInfo = WorkloadInfo {
     name: "reconfig",
     summary: "like register, while clients change which members vote and which observe",
     like: None,
+    declared: &[
+        Declaration::reads("read"),
+        Declaration::writes("write"),
+        Declaration::reads_and_writes("cas"),
+        Declaration::reads_and_writes("reconfig"),
+    ],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

@@ -32,14 +32,19 @@ use crate::client::{Reads, http};
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::transactions::single_row::SingleRow;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
+
+/// The operations of all workloads of registers.
+pub(crate) const OPERATIONS: &[Declaration] =
+    &[Declaration::reads("read"), Declaration::writes("write"), Declaration::reads_and_writes("cas")];
 
 pub(crate) const REGISTER: WorkloadInfo = WorkloadInfo {
     name: "register",
     summary: "read, write and compare-and-set on several keys; checked for linearizability",
     like: None,
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::Transactions(&SingleRow),
     build: |setup| {
@@ -52,6 +57,7 @@ pub(crate) const SYNCED: WorkloadInfo = WorkloadInfo {
     name: "register-synced",
     summary: "like register, but with reads after `sync`, which a replaced leader may answer; only the updates are checked",
     like: None,
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Local, true),
@@ -61,6 +67,7 @@ pub(crate) const LOCAL: WorkloadInfo = WorkloadInfo {
     name: "register-local",
     summary: "like register, but with local reads, served by any node; only the updates are checked",
     like: Some("register"),
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Local, true),
@@ -71,6 +78,7 @@ pub(crate) const UNSYNCED: WorkloadInfo = WorkloadInfo {
     name: "register-unsynced",
     summary: "like register-local, but local reads are checked for linearizability, too; expected to be invalid",
     like: Some("register"),
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| behaviour(setup, Reads::Linearizable, true),

@@ -24,6 +24,7 @@ pub(crate) const EVENTUAL: WorkloadInfo = WorkloadInfo {
     name: "register-eventual",
     summary: "read and write on several keys, with local reads; in the end all nodes must return the same values",
     like: Some("register"),
+    declared: crate::register::OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build,

@@ -9,6 +9,7 @@ use crate::check::Property;
 pub use crate::client::Protocol;
 use crate::client::{ClientOption, Connect, Program, SqlIsolation, http};
 use crate::client_binding::ClientBinding;
+use crate::operation::{Declaration, Declarations};
 use crate::workload::{Behaviour, Options, Setup, Workload, WorkloadInfo};
 use crate::{
     bank, churn, collection, etcd_api, integrity, lease, lock, log, maelstrom, members, persistent_watch, planned,
@@ -136,6 +137,19 @@ pub(crate) fn is_built_in(name: &str) -> bool {
     WORKLOADS.iter().chain(maelstrom::WORKLOADS).any(|info| info.name == name)
 }
 
+/// Returns what the operations of the workload with that name do, as far as that is known without its clients.
+#[must_use]
+pub fn declarations(name: &str) -> Declarations {
+    declared_by(name).collect()
+}
+
+fn declared_by(name: &str) -> impl Iterator<Item = Declaration> {
+    let named = |name| all().find(|info| info.name == name);
+    let own = named(name);
+    let base = own.and_then(|info| named(info.like?));
+    own.into_iter().chain(base).flat_map(|info| info.declared).copied()
+}
+
 /// Adds the workloads of a program. It can do so once.
 ///
 /// # Errors
@@ -231,21 +245,39 @@ impl Source {
         let is_ephemeral = binding.protocol().is_some_and(Protocol::is_ephemeral);
         let reads = binding.reads();
 
-        let (connect, program, planner, Behaviour { main, liveness, checks }) = match self {
+        let name = self.name();
+        let overtime = options.overtime.clone();
+
+        match self {
             Source::Listed(info) => {
                 let connect = clients(info, binding);
-                let behaviour = (info.build)(&Setup { options, clients: &*connect, reads, is_ephemeral });
-                (connect, info.program, None, behaviour)
+                let setup = Setup { options, clients: &*connect, reads, is_ephemeral };
+                let Behaviour { main, liveness, checks } = (info.build)(&setup);
+
+                let of_clients = connect.reads().iter().copied().map(Declaration::reads);
+                let declarations = declared_by(name).chain(of_clients).collect();
+                let program = info.program;
+                Ok(Workload { name, connect, program, planner: None, declarations, main, overtime, liveness, checks })
             }
+
             Source::Planned { asks, planner } => {
                 let setup = Setup { options, clients: &**asks, reads, is_ephemeral };
-                let behaviour = planned::build(Arc::clone(planner), &setup).map_err(Unsupported::Plan)?;
-                (Arc::clone(asks), Program::PerProtocol, Some(Arc::clone(planner)), behaviour)
-            }
-        };
+                let planned = planned::build(Arc::clone(planner), &setup).map_err(Unsupported::Plan)?;
+                let Behaviour { main, liveness, checks } = planned.behaviour;
 
-        let overtime = options.overtime.clone();
-        Ok(Workload { name: self.name(), connect, program, planner, main, overtime, liveness, checks })
+                Ok(Workload {
+                    name,
+                    connect: Arc::clone(asks),
+                    program: Program::PerProtocol,
+                    planner: Some(Arc::clone(planner)),
+                    declarations: planned.declarations,
+                    main,
+                    overtime,
+                    liveness,
+                    checks,
+                })
+            }
+        }
     }
 }
 

@@ -23,13 +23,14 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Boxed, Build, Generator, Next, PerWorker, Worker};
 use crate::integrity::written_values;
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, WorkloadInfo};
 
 pub(crate) const SESSION: WorkloadInfo = WorkloadInfo {
     name: "session",
     summary: "sessions that move between servers; checked for monotonic reads and read-your-writes",
     like: None,
+    declared: &[Declaration::reads("read"), Declaration::writes("write"), Declaration::touches_no_data("hop")],
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| {

@@ -2,8 +2,8 @@
 //!
 //! `add` puts an element into the set that is the key, and `read-local` reads the set as the node that is asked has it,
 //! which may be behind for as long as faults last and a while longer. After the last fault was healed, each set is
-//! read at each node until that shows everything that was acknowledged or shown anywhere. Judged: every node gets
-//! there, and nothing is shown that was never added.
+//! read at each node until that shows everything that was acknowledged or shown anywhere, or until nothing has changed
+//! for the whole time of recovery. Judged: every node gets there, and nothing is shown that was never added.
 //!
 //! Even a slow node is asked for up to 200 sets for each worker. If the phase reaches its limit first, the run is
 //! `unknown`.
@@ -19,7 +19,7 @@ use grudge_checkers::set;
 use crate::check::Check;
 use crate::client::Program;
 use crate::collection::{AppendOnlyGenerator, LIVENESS_VALUES, SPREAD, phases as collection_phases};
-use crate::generator::{Build, Generator, Next, SharedReads, Worker};
+use crate::generator::{Build, Generator, Next, Progress, SharedReads, Worker};
 use crate::keys::KeyPool;
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, Options, WorkloadInfo};
@@ -28,6 +28,7 @@ pub(crate) const EVENTUAL_SETS: WorkloadInfo = WorkloadInfo {
     name: "set-eventual",
     summary: "like set, but with local reads; in the end every node must have every element",
     like: Some("set"),
+    declared: crate::collection::SET_OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| {
@@ -64,6 +65,9 @@ pub(crate) fn phases(options: &Options) -> (SpreadGenerator, SpreadRecovery) {
         reads: SharedReads::without_deadline(options.nodes()),
         max_reads: MAX_FINAL_READS * options.workers_per_node(),
         open: BTreeMap::new(),
+        progress: Progress::default(),
+        recovery: options.recovery(),
+        has_waited_enough: false,
     };
     (SpreadGenerator { inner, known }, liveness)
 }
@@ -125,6 +129,11 @@ pub(crate) struct SpreadRecovery {
     /// The most sets that are read at one node.
     max_reads: usize,
     open: BTreeMap<Worker, PendingOperations>,
+    progress: Progress,
+    /// The time without progress for which nodes may miss elements.
+    recovery: Duration,
+    /// Set once that time has passed. Any read that succeeds is then the last of its set.
+    has_waited_enough: bool,
 }
 
 /// Operations that a worker has still to do, beside the shared reads.
@@ -136,6 +145,8 @@ struct PendingOperations {
 
 impl Generator<Invocation> for SpreadRecovery {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        self.has_waited_enough |= now >= self.progress.latest(now) + self.recovery;
+
         let own_key = self.pool.opened() + worker.0;
         let pending = PendingOperations { put: Some(own_key), resume_at: Duration::ZERO };
         let pending = self.open.entry(worker).or_insert(pending);
@@ -155,11 +166,14 @@ impl Generator<Invocation> for SpreadRecovery {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        self.progress.update(now, worker, event);
+
         let Some(worker) = worker else { return };
         let Some(pending) = self.open.get_mut(&worker) else { return };
 
         match (self.known.learn(event), event.kind) {
-            (Some(true), _) => {
+            // A node that answers has recovered, even if it has lost elements. The check of the sets reports those.
+            (Some(is_whole), _) if is_whole || self.has_waited_enough => {
                 self.reads.finish(now, worker);
             }
             (None, Kind::Ok) => pending.put = None,

@@ -18,13 +18,23 @@ use serde_json::Value;
 use crate::check::Check;
 use crate::client::Program;
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
+
+/// The operations of both workloads.
+const OPERATIONS: &[Declaration] = &[
+    Declaration::writes("create"),
+    Declaration::writes("touch"),
+    Declaration::writes("add-child"),
+    Declaration::writes("remove-child"),
+    Declaration::reads("exists"),
+];
 
 pub(crate) const CONTAINERS: WorkloadInfo = WorkloadInfo {
     name: "container",
     summary: "fill and empty containers; one must be swept after its last child, and never before",
     like: None,
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| build(setup, None),
@@ -34,6 +44,7 @@ pub(crate) const TIMES_TO_LIVE: WorkloadInfo = WorkloadInfo {
     name: "ttl",
     summary: "create and renew nodes with a time to live; one must be swept when that is over, and never before",
     like: None,
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| build(setup, Some(400..1500)),

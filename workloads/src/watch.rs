@@ -14,13 +14,14 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::client::watch::COMPACTED;
 use crate::generator::{Build, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const WATCH: WorkloadInfo = WorkloadInfo {
     name: "watch",
     summary: "write keys and watch them; events must be ordered, unique, reliable, atomic and resumable",
     like: None,
+    declared: &[Declaration::writes("write"), Declaration::reads("watch").local(), Declaration::writes("compact")],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

@@ -10,7 +10,7 @@ use crate::check::Check;
 use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
 pub use crate::integrity::MaxLoss;
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Declarations, Invocation};
 use crate::{
     churn, etcd_api, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep,
     zookeeper_api,
@@ -69,6 +69,8 @@ pub struct Workload {
     pub program: Program,
     /// The process that has its generators and checks, if it is the plan of a client program.
     pub planner: Option<Arc<dyn crate::planned::Planner>>,
+    /// What its operations do.
+    pub declarations: Declarations,
     /// The main phase.
     pub main: Box<dyn Generator<Invocation>>,
     /// The means to extend the main phase.
@@ -89,6 +91,8 @@ pub struct WorkloadInfo {
     pub summary: &'static str,
     /// Another workload with the same operations: clients that support it support this one.
     pub like: Option<&'static str>,
+    /// What its operations do.
+    pub(crate) declared: &'static [Declaration],
     /// Set if its clients acquire locks, so that a fault can hit the holder of one.
     pub takes_locks: bool,
     /// Its own client code.
@@ -113,7 +117,22 @@ impl WorkloadInfo {
     /// [`Plan`](crate::plan::Plan).
     #[must_use]
     pub const fn new(name: &'static str, summary: &'static str, build: fn(&Setup<'_>) -> Behaviour) -> WorkloadInfo {
-        WorkloadInfo { name, summary, like: None, takes_locks: false, program: Program::PerProtocol, build }
+        WorkloadInfo {
+            name,
+            summary,
+            like: None,
+            declared: &[],
+            takes_locks: false,
+            program: Program::PerProtocol,
+            build,
+        }
+    }
+
+    /// Declares what its operations do. Those that are not named here are as the workload of
+    /// [`with_operations_of`](WorkloadInfo::with_operations_of) or the client's `READS` say, or else may read and write.
+    #[must_use]
+    pub const fn declaring(self, operations: &'static [Declaration]) -> WorkloadInfo {
+        WorkloadInfo { declared: operations, ..self }
     }
 
     /// Declares that it has the operations of another workload, so that all clients of that one can run it.

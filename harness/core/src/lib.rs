@@ -43,7 +43,7 @@ pub use grudge_workloads::{
     client::own::{Client, Error},
     client::{Role, Target},
     generator::{Generator, Next, Worker},
-    operation::{Invocation, Outcome},
+    operation::{Declaration, Invocation, Outcome},
     plan::{Call, Dice, Gen, Model, Objects, Plan},
     workload::{Behaviour, Options, Setup, WorkloadInfo as Workload},
 };

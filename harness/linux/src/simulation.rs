@@ -40,7 +40,8 @@ pub enum Request {
     Join(usize),
     /// Marks the beginning of the history, from which the world counts the times that it reports.
     Begin,
-    /// Ends the part of the run that repeats. From now on, time passes as it does on the real machine.
+    /// Ends the part of the run that repeats. From now on, time passes as it does on the real machine. The answer has
+    /// the [`Handicaps`] of that part.
     Finish,
 
     /// Cuts exactly these links.
@@ -87,6 +88,16 @@ pub enum Request {
 
     /// Counts events in an eventfd of the caller, for as long as that is open.
     Subscribe(Topic, RawFd),
+}
+
+/// The ways in which a world has treated programs worse than Linux would have, each as a sentence. Most programs cope
+/// with them. If one gives up instead, the fault may be the world's.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Handicaps {
+    /// The first call that it has refused.
+    pub refusal: Option<String>,
+    /// The first thread that it has slowed down by seconds. It cannot tell a loop that never ends from long work.
+    pub slowdown: Option<String>,
 }
 
 /// A call before which a thread can be stalled.

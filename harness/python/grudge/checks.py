@@ -43,9 +43,18 @@ class Undecided(Exception):
 class History(list[Operation]):
     """The operations of all clients, in the order of their invocations."""
 
+    absent: frozenset[str] = frozenset()
+    """The names that were asked for, and that no operation has."""
+
     def of(self, f: str) -> list[Operation]:
-        """Returns those of that name, whatever their outcome."""
-        return [operation for operation in self if operation.f == f]
+        """Returns those of that name, whatever their outcome.
+
+        If there are none, the invariant goes on, since it may still find a violation. Otherwise it is undecided.
+        """
+        found = [operation for operation in self if operation.f == f]
+        if not found:
+            self.absent |= {f}
+        return found
 
     def ok(self, f: str) -> list[Operation]:
         """Returns those of that name that have succeeded. Without any, the invariant is undecided."""

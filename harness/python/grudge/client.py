@@ -32,7 +32,12 @@ class Client:
     """One connection to one node. After an unknown outcome, a new client takes over."""
 
     reads: Sequence[str] = ("read",)
-    """The operations that change nothing, and so have simply failed if they get no answer."""
+    """The operations that change nothing, and so have simply failed if they get no answer. A run in which one of them
+    never succeeds is unknown."""
+
+    local: Sequence[str] = ()
+    """The operations that can succeed without the node, for example from a cache. Any other that succeeds while the
+    node is down shows that the fault has missed the real server."""
 
     errors: tuple[type[Exception], ...] = ()
     """The exceptions beside `OSError` by which a library says that the system has not answered."""
@@ -49,7 +54,10 @@ class Client:
         """Connects to `self.node`."""
 
     def invoke(self, op: Op) -> Any:
-        """Performs an operation once, within `self.timeout` seconds. Returns its result, or raises `Fail` or `Info`."""
+        """Performs an operation once, within `self.timeout` seconds. Returns its result, or raises `Fail` or `Info`.
+
+        An `assert` that fails here is a violation, also during a fault.
+        """
         raise NotImplementedError(f"{type(self).__name__} needs a method `invoke`")
 
     def close(self) -> None:

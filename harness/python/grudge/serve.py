@@ -8,9 +8,10 @@ import os
 import re
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
+from .assertions import describe_exception, is_own_assertion, violation_of
 from .checks import Call, History, Illegal, Operation, Undecided, Violation
 from .client import Client, Fail, Info, Node
 from .generators import Dice, Gen, Op, Script, encode
@@ -73,14 +74,13 @@ class Worker:
         try:
             result = self.client.invoke(op)
         except Fail as error:
-            return {"type": "fail", "error": word_for(error), "over": is_broken_connection(error.__cause__)}
+            return {"type": "fail", **error_fields(error), "over": is_broken_connection(error.__cause__)}
         except Exception as error:
             if not self.is_outcome(error):
                 raise
 
-            # Without its comma, a tuple of one name is a text, in which `in` would find parts of that name.
-            reads = [self.client.reads] if isinstance(self.client.reads, str) else self.client.reads
-            return {"type": "fail" if op.f in reads else "info", "error": word_for(error), "over": True}
+            is_read = op.f in names_in(self.client.reads)
+            return {"type": "fail" if is_read else "info", **error_fields(error), "over": True}
 
         is_echoed = result is None and self.has_named_checks and op.f in ECHOED
         return {"type": "ok", "value": op.value if is_echoed else result}
@@ -91,6 +91,10 @@ class Worker:
 
     def is_outcome(self, error: Exception) -> bool:
         """Returns True if an exception says something about the system, and is no mistake of the test."""
+        # A catch-all among the `errors` is meant for libraries, and must not swallow the test's own assertions.
+        is_listed = isinstance(self.client.errors, tuple) and type(error) in self.client.errors
+        if is_own_assertion(error) and not is_listed:
+            return False
         if isinstance(error, (Fail, Info, self.client.errors)):
             return True
         return isinstance(error, OSError) and error.filename is None
@@ -110,6 +114,34 @@ def word_for(error: Exception) -> str:
     return str(error) if isinstance(error, (Fail, Info)) and error.args else type(error).__name__
 
 
+def error_fields(error: Exception) -> Message:
+    """Returns the fields of an answer that describe an error, with its kind if the type of its cause tells that."""
+    cause = error.__cause__ or error
+    if isinstance(cause, TimeoutError):
+        return {"error": word_for(error), "error-kind": "timeout"}
+    if isinstance(cause, ConnectionRefusedError):
+        return {"error": word_for(error), "error-kind": "unreachable"}
+    return {"error": word_for(error)}
+
+
+def names_in(declared: Collection[str]) -> list[str]:
+    # Without its comma, a tuple of one name is a text, in which `in` would find parts of that name.
+    return [declared] if isinstance(declared, str) else list(declared)
+
+
+def declaration_of(make_client: Callable[[], Client], attribute: str) -> list[str]:
+    """Returns the operations that the clients of a plan list in an attribute. A client is made only if its class does
+    not tell."""
+    declared = getattr(make_client, attribute, None)
+    if not isinstance(declared, (str, Collection)):
+        try:
+            declared = getattr(make_client(), attribute)
+        except Exception:  # noqa: BLE001
+            # The workers report that mistake, with its place.
+            declared = getattr(Client, attribute)
+    return names_in(declared or ())
+
+
 class Planner:
     """Has a method for each request to a planner."""
 
@@ -127,6 +159,8 @@ class Planner:
             "checks": [self.describe_check(number) for number in range(len(self.states))],
             "integrity": self.test.integrity,
             "passed-over": self.test.passed_over,
+            "reads": declaration_of(self.test.client, "reads"),
+            "local": declaration_of(self.test.client, "local"),
         }
 
     def describe_check(self, number: int) -> Message:
@@ -167,6 +201,12 @@ class Planner:
         except StopIteration:
             del self.scripts[seed]
             return {"operations": []}
+        except Exception as error:
+            if not is_own_assertion(error):
+                raise
+
+            del self.scripts[seed]
+            return {"operations": [], "violation": violation_of(error)}
         return {"operations": [encode(op)]}
 
     def step(self, request: Message) -> Message:
@@ -194,25 +234,24 @@ class Planner:
         except AssertionError as failure:
             return {"verdict": "invalid", "reason": describe_exception(failure)}
         except Undecided as doubt:
-            return {"verdict": "unknown", "reason": str(doubt)}
+            return {"verdict": "unknown", "reason": describe_absent(history) or str(doubt)}
 
         # A function that returns False must not pass.
         if returned is not None:
             raise TypeError(f"an invariant raises Violation or returns None, but this one has returned {returned!r}")
+        if history.absent:
+            return {"verdict": "unknown", "reason": describe_absent(history)}
         return {"verdict": "valid"}
 
 
-def describe_exception(error: BaseException) -> str:
-    """Describes an exception in one line, with the innermost place that is in no library."""
-    import traceback
+def describe_absent(history: History) -> str:
+    """Says which operations an invariant has asked for in vain; nothing if there are none."""
+    if not history.absent:
+        return ""
 
-    libraries = (os.path.dirname(__file__) + os.sep, os.path.dirname(os.__file__) + os.sep, "<")
-    frames = traceback.extract_tb(error.__traceback__)
-    own = [frame for frame in frames if not frame.filename.startswith(libraries) and "-packages" not in frame.filename]
-
-    place = f"{os.path.basename(own[-1].filename)}:{own[-1].lineno}, in {own[-1].name}: " if own else ""
-    message = " ".join(str(error).split()) or (own[-1].line if own else "")
-    return f"{place}{type(error).__name__}: {message}"
+    absent = " or ".join(f"`{f}`" for f in sorted(map(str, history.absent)))
+    present = ", ".join(f"`{f}`" for f in sorted({operation.f for operation in history})) or "none"
+    return f"the invariant is about {absent}, but no operation has that name; those of this run are: {present}"
 
 
 def load(target: str) -> Plan:
@@ -271,11 +310,15 @@ def check_integer(digits: str) -> None:
 
 
 def report(error: BaseException, role: Worker | Planner | None) -> Message:
-    """Returns the answer for a mistake in the test's own code."""
+    """Returns the answer for an exception of the test's own code: a failed assertion, or a mistake."""
     if not isinstance(role, Worker):
         return {"type": "fail", "error": describe_exception(error)}
 
     # The harness quotes the last line of a client's log.
     sys.excepthook(type(error), error, error.__traceback__)
     print(describe_exception(error), flush=True)
+
+    if is_own_assertion(error):
+        answer = {"type": "info", "error": "assertion-failed", "violation": violation_of(error)}
+        return {**answer, "exchanges": getattr(getattr(role, "client", None), "exchanges", [])}
     return {"type": "info", "error": "client-exception"}

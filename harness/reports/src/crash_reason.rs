@@ -1,6 +1,12 @@
-//! The sentence in which a run reports a crash. Stored runs have only this sentence, so it is read back here, too.
+//! The sentence in which a run reports a crash. Runs of earlier releases have only this sentence, so it is read back for
+//! those.
 
 use std::fmt;
+
+use grudge_checkers::verdict::Verdict;
+use grudge_workloads::check::{CheckRecord, FailedNode};
+
+use crate::first_line;
 
 /// What stands between the node and its exit status.
 const CRASHED: &str = " crashed: ";
@@ -17,12 +23,27 @@ pub struct CrashReason<'r> {
 }
 
 impl CrashReason<'_> {
+    /// Returns the crash that the check `processes` has found.
+    pub(crate) fn of(record: &CheckRecord) -> Option<CrashReason<'_>> {
+        match (&record.failed_node, &record.verdict) {
+            (Some(failed), _) => Some(CrashReason::from(&**failed)),
+            (None, Verdict::Invalid { witness }) => CrashReason::parse(first_line(&witness.reason)),
+            (None, _) => None,
+        }
+    }
+
     /// Reads the first line of a reason.
     pub(crate) fn parse(line: &str) -> Option<CrashReason<'_>> {
         let (node, rest) = line.split_once(' ')?;
         let (_, status) = rest.split("; ").next()?.split_once(": ")?;
         let logged = line.split_once(LOGGED).map(|(_, logged)| logged);
         Some(CrashReason { node, status, logged })
+    }
+}
+
+impl<'r> From<&'r FailedNode> for CrashReason<'r> {
+    fn from(FailedNode { node, status, logged }: &'r FailedNode) -> CrashReason<'r> {
+        CrashReason { node, status: status.as_deref().unwrap_or_default(), logged: logged.as_deref() }
     }
 }
 

@@ -1,19 +1,19 @@
 //! The result of a run in one short sentence: the anomaly, the node that showed it, and the faults of that time.
 
-use grudge_checkers::history::{Event, Kind};
+use grudge_checkers::history::{Effect, Event, Kind};
 use grudge_checkers::transactions::Class;
 use grudge_checkers::verdict::{Verdict, Witness};
 use grudge_testbed::cluster::last_words::is_date;
 use grudge_testbed::console::names::{capitalized, counted, shortened};
 use grudge_testbed::console::text::plain;
 use grudge_testbed::finding::{CheckId, Finding, is_unnamed};
+use grudge_workloads::operation::Declarations;
+use grudge_workloads::registry;
 
 use super::fault_words::{Tense, describe};
 use super::plot::seconds;
 use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
 
-/// Operations that only change an object, so that their answer cannot be wrong.
-const UPDATES: [&str; 3] = ["write", "add", "enqueue"];
 /// A longer reason is shortened in the sentence.
 const MAX_REASON_CHARS: usize = 200;
 /// The most faults that the sentence names.
@@ -36,14 +36,25 @@ impl Results {
         // What went wrong with a system that does not recover is its first refusal, not its last.
         match is_liveness {
             true => events.iter().find(|event| event.error.is_some()),
-            false => wrong_answer(events, Finding::of(triage::decisive(&self.judgements)?).anomaly()),
+            false => {
+                let finding = Finding::of(triage::decisive(&self.judgements)?);
+                wrong_answer(events, finding.anomaly(), &registry::declarations(&self.spec.workload))
+            }
         }
     }
 
     /// Returns the crash that decides the verdict, if one does.
     pub(super) fn crash(&self) -> Option<CrashReason<'_>> {
-        triage::decisive(&self.judgements).filter(|record| CheckId::Processes.made(record))?;
-        CrashReason::parse(first_line(&self.witness()?.reason))
+        triage::decisive(&self.judgements).filter(|record| CheckId::Processes.made(record)).and_then(CrashReason::of)
+    }
+
+    /// Returns a crash that is a violation, whether or not it decides the verdict.
+    pub(super) fn any_crash(&self) -> Option<CrashReason<'_>> {
+        self.crash_record().and_then(CrashReason::of)
+    }
+
+    fn crash_record(&self) -> Option<&CheckRecord> {
+        self.judgements.iter().find(|record| CheckId::Processes.made(record) && record.anomaly.is_some())
     }
 
     /// Returns the node that has crashed, or has given the wrong answer.
@@ -53,9 +64,7 @@ impl Results {
 
     /// Returns the reason of a crash, whether or not that decides the verdict.
     pub fn crash_reason(&self) -> Option<&str> {
-        let record =
-            self.judgements.iter().find(|record| CheckId::Processes.made(record) && record.anomaly.is_some())?;
-        record.verdict.reason().map(first_line)
+        self.crash_record()?.verdict.reason().map(first_line)
     }
 
     /// Returns true if a node has crashed while this fault seemed to keep it down, which means at its restart.
@@ -92,16 +101,12 @@ impl Results {
 
         let sentence = match (&record.verdict, self.last_event()) {
             (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
-            _ if CheckId::Liveness.made(record) => {
-                // A reason that dates the refusal from a restart has named the fault.
-                let faults = if reason.contains("its restart") { String::new() } else { self.circumstances() };
-                format!("No recovery{faults}: {reason}")
-            }
+            _ if CheckId::Liveness.made(record) => format!("No recovery{}: {reason}", self.circumstances()),
             (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
             _ if CheckId::Logs.made(record) => format!("Fatal log line: {reason}"),
             _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
         };
-        let crashed = self.crash_reason().and_then(CrashReason::parse).map(|crash| crash.node);
+        let crashed = self.any_crash().map(|crash| crash.node);
         plain(&sentence) + &crashed.map(|node| format!(". Besides, {node} has crashed")).unwrap_or_default() + "."
     }
 
@@ -149,10 +154,12 @@ impl Results {
 
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
 /// operation that began earlier may well end later. If none has succeeded, it is the last event.
-pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>) -> Option<&'a Event> {
+pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>, declarations: &Declarations) -> Option<&'a Event> {
+    // The answer to an operation that only writes cannot be wrong.
+    let observes = |at: usize| declarations.effect(&events[at].f).is_some_and(Effect::reads);
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
     let mut answers: Vec<usize> = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok).collect();
-    answers.sort_by_cached_key(|at| (!UPDATES.contains(&events[*at].f.as_str()), beginning(*at)));
+    answers.sort_by_cached_key(|at| (observes(*at), beginning(*at)));
 
     // The last read of a stale element of a set is right: it proves that the element was not lost.
     if anomaly == Some("stale") {
@@ -221,7 +228,10 @@ mod tests {
         let file = "process,type,f,value,node\n1,invoke,cas,\"[1,2]\",n2\n5,invoke,read,,n3\n5,ok,read,2,n3\n\
                     0,invoke,read,,n1\n0,ok,read,1,n1\n1,ok,cas,\"[1,2]\",n2\n";
         let events = csv::read(file.as_bytes()).0.events;
-        assert_eq!(wrong_answer(&events, None).and_then(|event| event.node.as_deref()), Some("n1"));
+        assert_eq!(
+            wrong_answer(&events, None, &registry::declarations("register")).and_then(|event| event.node.as_deref()),
+            Some("n1")
+        );
     }
 
     #[test]
@@ -229,7 +239,11 @@ mod tests {
         let file = "process,type,f,value,node\n0,invoke,add,1,n1\n0,ok,add,1,n1\n1,invoke,read,,n2\n1,ok,read,[],n2\n\
                     2,invoke,read,,n3\n2,ok,read,[1],n3\n";
         let events = csv::read(file.as_bytes()).0.events;
-        assert_eq!(wrong_answer(&events, Some("stale")).and_then(|event| event.node.as_deref()), Some("n2"));
+        assert_eq!(
+            wrong_answer(&events, Some("stale"), &registry::declarations("set"))
+                .and_then(|event| event.node.as_deref()),
+            Some("n2")
+        );
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use grudge_linux::simulation::Handicaps;
 use nix::errno::Errno;
 use nix::libc;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,18 @@ pub struct Record {
     pub refusal: Option<Refusal>,
     /// The first thread that has lost seconds because it was taken for one that polls.
     pub slowdown: Option<Place>,
+}
+
+impl Record {
+    /// Describes its [`slowdown`](Record::slowdown) in a sentence.
+    #[must_use]
+    pub fn slowdown_sentence(&self) -> Option<String> {
+        self.slowdown.as_ref().map(describe_slowdown)
+    }
+}
+
+fn describe_slowdown(place: &Place) -> String {
+    format!("the simulation has slowed down {place}, as it hardly waited")
 }
 
 /// A call that the world has refused in the hope that its program can do without it.
@@ -215,6 +228,12 @@ impl World {
             self.recorder.refusal = Some(Refusal { what, place: self.place(call.thread) });
         }
         error.into()
+    }
+
+    /// Returns the ways in which programs have been treated worse than on Linux so far.
+    pub(crate) fn handicaps(&self) -> Handicaps {
+        let refusal = self.recorder.refusal.as_ref().map(ToString::to_string);
+        Handicaps { refusal, slowdown: self.recorder.slowdown.as_ref().map(describe_slowdown) }
     }
 
     /// Records that a thread has been far slower than on Linux.

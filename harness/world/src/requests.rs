@@ -86,7 +86,11 @@ impl World {
                 self.process_mut(call.process).is_starting = true;
             }
             Request::Begin => self.origin = Some(self.now),
-            Request::Finish => self.finish(),
+            Request::Finish => {
+                let handicaps = self.handicaps();
+                self.finish();
+                return answer(handicaps);
+            }
 
             Request::Cut(links) => self.network.wires.cut = links,
             Request::CutLinks => return answer(&self.network.wires.cut),

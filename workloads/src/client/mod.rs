@@ -44,7 +44,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{ErrorKind, Invocation, Outcome};
 use crate::planned::Planner;
 
 pub use access::{Access, Login, Tls};
@@ -137,6 +137,11 @@ pub trait Client: Send {
         None
     }
 
+    /// Returns the kind of the last call's error, if it has one to name. Otherwise the harness derives that.
+    fn error_kind(&self) -> Option<ErrorKind> {
+        None
+    }
+
     /// Closes the session or revokes the lease, within the target's timeout.
     async fn close(&mut self);
 }
@@ -164,6 +169,9 @@ pub enum Reads {
     /// A read is served by the node that is asked, from what it has.
     Local,
 }
+
+/// The operations that change nothing, for a client or a plan that does not list them.
+pub(crate) const DEFAULT_READS: &[&str] = &["read"];
 
 /// The default timeout of a request for a node's role.
 pub const ROLE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -198,6 +206,11 @@ pub trait Connect: Send + Sync {
     /// Returns the process with the plan of its clients, if they are a program that can have one.
     fn planner(&self) -> Option<Arc<dyn Planner>> {
         None
+    }
+
+    /// Returns the operations that its clients know to change nothing, beside those that their workload declares.
+    fn reads(&self) -> &'static [&'static str] {
+        DEFAULT_READS
     }
 
     /// True if its clients support this operation of their workload. Only the built-in banks have an `audit`.

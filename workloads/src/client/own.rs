@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::error::token;
 use super::protocol_info::ProtocolInfo;
-use super::{Asks, Connect, Effect, Program, Role, Target, rest};
+use super::{Asks, Connect, DEFAULT_READS, Effect, Program, Role, Target, rest};
 use crate::operation::{Invocation, Outcome};
 
 /// Any error. The operator `?` makes one of other errors, and `.into()` of a text.
@@ -28,8 +28,9 @@ pub trait Client: Sized + 'static {
     /// The workloads whose operations it can perform: those of this program, or built-in ones.
     const WORKLOADS: &'static [&'static str];
 
-    /// The operations that change nothing. If one ends with an error or a timeout, it has simply failed.
-    const READS: &'static [&'static str] = &["read"];
+    /// The operations that change nothing, by default `read`. If one ends with an error or a timeout, it has simply
+    /// failed. A run in which one of them never succeeds is `unknown`.
+    const READS: &'static [&'static str] = DEFAULT_READS;
 
     /// Set if [`Client::role`] tells the leader, so that faults can aim at it.
     const TELLS_LEADER: bool = false;
@@ -133,6 +134,10 @@ impl<C: Client> Connect for Clients<C> {
     async fn role(&self, target: &Target) -> Result<Role, String> {
         let role = timeout(target.timeout, C::role(target)).await.map_err(|_| "timeout")?;
         role.map_err(|error| token(&error.to_string()))
+    }
+
+    fn reads(&self) -> &'static [&'static str] {
+        C::READS
     }
 }
 

@@ -48,12 +48,18 @@ use self::planner::{Planner, SharedPlanner};
 use crate::check::Check;
 use crate::client::Program;
 use crate::generator::Build;
+use crate::operation::Declaration;
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const ETCD_API: WorkloadInfo = WorkloadInfo {
     name: "etcd-api",
     summary: "draw from the whole API of etcd; every answer and every event must be that of a model",
     like: None,
+    declared: &[
+        Declaration::reads_and_writes("watch").local(),
+        Declaration::touches_no_data("watch-cancel").local(),
+        Declaration::touches_no_data("watch-progress").local(),
+    ],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

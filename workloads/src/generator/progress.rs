@@ -49,18 +49,23 @@ impl Progress {
 
     /// Records an event, with the arguments of [`Generator::update`](super::Generator::update).
     pub fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        let Some(worker) = worker else { return };
+        if let Some(worker) = worker {
+            self.record(now, worker, event);
+        }
+    }
+
+    /// Records an event of a worker, and returns true if it is progress.
+    pub fn record(&mut self, now: Duration, worker: Worker, event: &Event) -> bool {
         let worker = self.workers.entry(worker).or_default();
+        let is_progress = event.kind == Kind::Ok && worker.succeed(event);
 
         match event.kind {
             Kind::Invoke => worker.argument = digest(&event.value),
             Kind::Fail | Kind::Info => worker.failing.entry(event.f.clone()).or_default().index = event.index,
-            Kind::Ok => {
-                if worker.succeed(event) {
-                    self.latest = Some(now);
-                }
-            }
+            Kind::Ok if is_progress => self.latest = Some(now),
+            Kind::Ok => {}
         }
+        is_progress
     }
 }
 

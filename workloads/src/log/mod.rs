@@ -27,13 +27,18 @@ use crate::client::log::LogClient;
 use crate::generator::{Build, Generator, Next, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup, WorkloadInfo};
 
 pub(crate) const LOG: WorkloadInfo = WorkloadInfo {
     name: "log",
     summary: "send messages to logs and poll them; none may be lost, repeated, skipped or moved to another offset",
     like: None,
+    declared: &[
+        Declaration::writes("send"),
+        Declaration::reads("poll"),
+        Declaration::touches_no_data("assign").local(),
+    ],
     takes_locks: false,
     program: Program::Recipe {
         client: || Box::<LogClient>::default(),

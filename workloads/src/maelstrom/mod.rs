@@ -10,7 +10,7 @@ use grudge_checkers::transactions::{Isolation, Kind};
 use serde::{Deserialize, Serialize};
 
 use crate::check::Check;
-use crate::operation::Invocation;
+use crate::operation::{Declaration, Invocation};
 use crate::plan::{Gen, Plan};
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
@@ -61,32 +61,51 @@ impl TryFrom<f64> for Share {
     }
 }
 
+const ADDITIONS: &[Declaration] = &[Declaration::writes("add"), Declaration::reads("read")];
+const TRANSACTIONS: &[Declaration] = &[Declaration::reads_and_writes("txn")];
+
 /// All of them.
 pub const WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo::new("echo", "nodes send a text back", |setup| {
         let echo = Gen::draw(|dice| Invocation::new("echo").with(format!("Please echo {}", dice.below(128))));
         build(Plan::new(load(echo, setup)).check(answers::echoes()), setup)
-    }),
+    })
+    .declaring(&[Declaration::touches_no_data("echo")]),
     WorkloadInfo::new("unique-ids", "nodes generate ids, which must all differ", |setup| {
         let generate = Gen::repeat(Invocation::new("generate"));
         build(Plan::new(load(generate, setup)).check(Check::named("ids")), setup)
-    }),
-    WorkloadInfo::new("broadcast", "each message must reach all nodes in the end", |setup| set("broadcast", setup)),
-    WorkloadInfo::new("g-set", "a set that only grows, on which nodes agree in the end", |setup| set("add", setup)),
+    })
+    .declaring(&[Declaration::reads_and_writes("generate")]),
+    WorkloadInfo::new("broadcast", "each message must reach all nodes in the end", |setup| set("broadcast", setup))
+        .declaring(&[Declaration::writes("broadcast"), Declaration::reads("read")]),
+    WorkloadInfo::new("g-set", "a set that only grows, on which nodes agree in the end", |setup| set("add", setup))
+        .declaring(ADDITIONS),
     WorkloadInfo::new("g-counter", "a counter that only grows, on which nodes agree in the end", |setup| {
         counter(Gen::draw(|dice| Invocation::new("add").with(dice.below(5))), setup)
-    }),
+    })
+    .declaring(ADDITIONS),
     WorkloadInfo::new("pn-counter", "a counter that also shrinks, on which nodes agree in the end", |setup| {
         counter(Gen::draw(|dice| Invocation::new("add").with(dice.below(10).cast_signed() - 5)), setup)
-    }),
-    WorkloadInfo::new("lin-kv", "read, write and compare-and-set; checked for linearizability", registers::workload),
+    })
+    .declaring(ADDITIONS),
+    WorkloadInfo::new("lin-kv", "read, write and compare-and-set; checked for linearizability", registers::workload)
+        .declaring(crate::register::OPERATIONS),
     WorkloadInfo::new("txn-list-append", "transactions that append to lists and read them", |setup| {
         transactions::workload(Kind::ListAppend, setup)
-    }),
+    })
+    .declaring(TRANSACTIONS),
     WorkloadInfo::new("txn-rw-register", "transactions that write and read registers", |setup| {
         transactions::workload(Kind::RwRegister, setup)
-    }),
-    WorkloadInfo::new("kafka", "logs with offsets, whose messages consumers poll in order", kafka::workload),
+    })
+    .declaring(TRANSACTIONS),
+    WorkloadInfo::new("kafka", "logs with offsets, whose messages consumers poll in order", kafka::workload).declaring(
+        &[
+            Declaration::writes("send"),
+            Declaration::reads("poll"),
+            Declaration::touches_no_data("assign").local(),
+            Declaration::touches_no_data("crash").local(),
+        ],
+    ),
 ];
 
 /// Returns true if a workload ends with reads in Maelstrom, too. Only those demand there that nodes recover.

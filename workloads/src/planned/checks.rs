@@ -49,6 +49,14 @@ enum Answer {
 }
 
 impl CheckDescription {
+    /// Returns the operations of which it says that they change nothing.
+    pub(super) fn reads(&self) -> &[String] {
+        match self {
+            CheckDescription::Model { reads, .. } => reads,
+            CheckDescription::Named(_) | CheckDescription::Invariant(_) => &[],
+        }
+    }
+
     /// Creates the check that has this number in its plan.
     pub(super) fn build(self, number: usize, session: &Arc<Session>) -> Result<Check, String> {
         let session = Arc::clone(session);

@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::Session;
 use super::checks::CheckDescription;
 use super::generators::{Drawn, Scripted, Source};
-use crate::operation::{Invocation, intern};
+use crate::client::DEFAULT_READS;
+use crate::operation::{Declaration, Declarations, Invocation, intern};
 use crate::plan::{Gen, Objects};
 
 #[derive(Deserialize)]
@@ -22,6 +23,29 @@ pub(super) struct PlanDescription {
     pub integrity: Option<Objects>,
     #[serde(default)]
     pub passed_over: Vec<String>,
+    /// The operations that change nothing.
+    reads: Option<Vec<String>>,
+    /// The operations that a client can complete without its node.
+    #[serde(default)]
+    local: Vec<String>,
+}
+
+impl PlanDescription {
+    /// Returns what its operations do. The reads of its models count, too.
+    pub(super) fn declarations(&self) -> Declarations {
+        let mut reads: Vec<&str> = match &self.reads {
+            Some(listed) => listed.iter().map(String::as_str).collect(),
+            None => DEFAULT_READS.to_vec(),
+        };
+        reads.extend(self.checks.iter().flat_map(CheckDescription::reads).map(String::as_str));
+
+        let declare = |name: &str| match reads.contains(&name) {
+            true => Declaration::reads(intern(name)),
+            false => Declaration::reads_and_writes(intern(name)),
+        };
+        let local = self.local.iter().map(|name| declare(name).local());
+        local.chain(reads.iter().map(|name| declare(name))).collect()
+    }
 }
 
 /// A [`Gen`]. Times are milliseconds, and a source is the planner's number for a piece of its code.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::Session;
 use super::description::OperationDescription;
+use crate::check::FailedAssertion;
 use crate::generator::{Generator, Next, Worker};
 use crate::operation::Invocation;
 use crate::plan::Gen;
@@ -29,6 +30,8 @@ pub(super) struct Source {
 #[derive(Deserialize)]
 struct Answer {
     operations: Vec<OperationDescription>,
+    /// Set if a script has found an outcome wrong.
+    violation: Option<FailedAssertion>,
 }
 
 impl Source {
@@ -40,7 +43,12 @@ impl Source {
 
         let request = json!({ "type": kind, "source": self.number, "seed": seed % SEED_LIMIT, "outcome": outcome });
         match self.session.ask(&request) {
-            Ok(Answer { operations }) => operations.into_iter().map(Invocation::from).collect(),
+            Ok(Answer { operations, violation }) => {
+                if let Some(assertion) = violation {
+                    self.session.violation.get_or_init(|| assertion);
+                }
+                operations.into_iter().map(Invocation::from).collect()
+            }
             Err(why) => {
                 self.session.failure.get_or_init(|| format!("a generator of your test has failed: {why}"));
                 VecDeque::new()

@@ -15,7 +15,8 @@ use grudge_checkers::diagnosis::Diagnosis;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::check::Check;
+use crate::check::{Check, FailedAssertion};
+use crate::operation::Declarations;
 use crate::plan::Plan;
 use crate::workload::{Behaviour, Setup};
 use description::PlanDescription;
@@ -44,6 +45,8 @@ struct Session {
     planner: Arc<dyn Planner>,
     /// The first failure of a generator. The history is then not the one that the checks were written for.
     failure: OnceLock<String>,
+    /// The first assertion of a script that has failed.
+    violation: OnceLock<FailedAssertion>,
 }
 
 impl Session {
@@ -58,11 +61,20 @@ fn parse<T: DeserializeOwned>(answer: &str) -> Result<T, String> {
     })
 }
 
+/// The workload that a planner has described.
+pub(crate) struct PlannedWorkload {
+    pub(crate) behaviour: Behaviour,
+    pub(crate) declarations: Declarations,
+}
+
 /// Builds the generators and checks of one run.
-pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Behaviour, String> {
-    let PlanDescription { main, last, checks, integrity, passed_over } = parse(&planner.description()?)?;
+pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<PlannedWorkload, String> {
+    let description: PlanDescription = parse(&planner.description()?)?;
+    let declarations = description.declarations();
+    let PlanDescription { main, last, checks, integrity, passed_over, .. } = description;
+
     let refusals = planner.refusals().clone();
-    let session = Arc::new(Session { planner, failure: OnceLock::new() });
+    let session = Arc::new(Session { planner, failure: OnceLock::new(), violation: OnceLock::new() });
 
     let has_last_phase = last.is_some();
     let mut plan = Plan::new(main.build(&session));
@@ -80,6 +92,14 @@ pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Beha
     }
 
     let mut behaviour = plan.build(setup);
+    let of_scripts = Arc::clone(&session);
     behaviour.checks.insert(0, Check::optional("workload", move |_| session.failure.get().map(Diagnosis::unknown)));
-    Ok(if has_last_phase { behaviour } else { refusals::tolerate(behaviour, refusals, setup.options.recovery()) })
+    behaviour.checks.push(Check::optional(FailedAssertion::CHECK, move |_| {
+        of_scripts.violation.get().map(|assertion| assertion.diagnosis("a script", Vec::new()))
+    }));
+
+    if !has_last_phase {
+        behaviour = refusals::tolerate(behaviour, refusals, setup.options.recovery());
+    }
+    Ok(PlannedWorkload { behaviour, declarations })
 }

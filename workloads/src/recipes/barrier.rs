@@ -8,13 +8,14 @@ use serde_json::Value;
 use super::rounds::{Round, Rounds};
 use crate::client::Program;
 use crate::client::coordinator::{Coordinator, Recipe};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const BARRIER: WorkloadInfo = WorkloadInfo {
     name: "barrier",
     summary: "one client raises and lowers a barrier; the others must wait for it",
     like: None,
+    declared: &[Declaration::writes("raise"), Declaration::writes("lower"), Declaration::reads("wait")],
     takes_locks: false,
     program: Program::Recipe { client: || Box::new(Barrier), misuse: "takes any event of the node for its deletion" },
     build: |setup| Rounds::of(round).checked_by("barrier", setup),

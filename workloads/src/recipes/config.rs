@@ -9,13 +9,14 @@ use serde_json::{Value, json};
 use super::rounds::{Round, Rounds};
 use crate::client::Program;
 use crate::client::coordinator::{Coordinator, Recipe, Versioned, Watching};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const CONFIG: WorkloadInfo = WorkloadInfo {
     name: "config",
     summary: "publish a configuration that every client caches by a watch; all copies must follow",
     like: None,
+    declared: &[Declaration::writes("publish"), Declaration::reads("cached").local(), Declaration::reads("compare")],
     takes_locks: false,
     program: Program::Recipe { client: || Box::<Subscriber>::default(), misuse: "does not watch again after an event" },
     build: |setup| {

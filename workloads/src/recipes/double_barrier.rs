@@ -9,13 +9,14 @@ use serde_json::Value;
 use super::rounds::{Round, Rounds};
 use crate::client::Program;
 use crate::client::coordinator::{Child, Coordinator, Life, Recipe, Watching};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const DOUBLE_BARRIER: WorkloadInfo = WorkloadInfo {
     name: "double-barrier",
     summary: "groups of three enter and leave together",
     like: None,
+    declared: &[Declaration::reads_and_writes("enter"), Declaration::reads_and_writes("leave")],
     takes_locks: false,
     program: Program::Recipe {
         client: || Box::<DoubleBarrier>::default(),

@@ -15,6 +15,7 @@ pub(crate) const ELECTION: WorkloadInfo = WorkloadInfo {
     name: "election",
     summary: "leader election with leaders that resign or crash; one at a time, with growing terms",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe {
         client: || holder(Election),

@@ -14,6 +14,7 @@ pub(crate) const FAIR_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-fair",
     summary: "a lock with a line of sequential nodes; one holder at a time, in the order of arrival",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe {
         client: || holder(FairLock),

@@ -14,6 +14,7 @@ pub(crate) const GROUP: WorkloadInfo = WorkloadInfo {
     name: "group",
     summary: "members join, leave and crash; the view of each must follow in time",
     like: None,
+    declared: super::provider::OPERATIONS,
     takes_locks: false,
     program: Program::Recipe {
         client: || Box::<GroupMember>::default(),

@@ -9,7 +9,17 @@ use serde_json::{Value, json};
 
 use super::rounds::Round;
 use crate::client::coordinator::{Child, Coordinator, Life, Recipe, Watching};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
+
+/// The operations of all recipes in which clients hold something.
+pub(super) const OPERATIONS: &[Declaration] = &[
+    Declaration::reads_and_writes("acquire"),
+    Declaration::reads_and_writes("prove"),
+    Declaration::writes("release"),
+    Declaration::touches_no_data("reenter").local(),
+    Declaration::touches_no_data("exit").local(),
+    Declaration::touches_no_data("crash").local(),
+];
 
 /// The argument of `acquire`.
 #[derive(Serialize, Deserialize)]

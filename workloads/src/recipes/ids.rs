@@ -6,13 +6,14 @@ use serde_json::Value;
 use super::rounds::Rounds;
 use crate::client::Program;
 use crate::client::coordinator::{Coordinator, Life, Recipe, Watching};
-use crate::operation::{Attempt, Invocation};
+use crate::operation::{Attempt, Declaration, Invocation};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const IDS: WorkloadInfo = WorkloadInfo {
     name: "ids",
     summary: "generate ids; none may be given twice",
     like: None,
+    declared: &[Declaration::reads_and_writes("generate")],
     takes_locks: false,
     program: Program::Recipe { client: || Box::new(Ids), misuse: "reads the latest id back instead of taking its own" },
     build: |setup| Rounds::of(|_| vec![Invocation::new("generate")]).checked_by("ids", setup),

@@ -14,6 +14,7 @@ pub(crate) const LOAD_BALANCER: WorkloadInfo = WorkloadInfo {
     name: "load-balancer",
     summary: "route calls to cached providers in turn; none may go to one that is long dead",
     like: None,
+    declared: super::provider::OPERATIONS,
     takes_locks: false,
     program: Program::Recipe {
         client: || Box::<LoadBalancer>::default(),

@@ -13,6 +13,7 @@ pub(crate) const MULTI_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-multi",
     summary: "two locks at once, all or none",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe {
         client: || holder(MultiLock),

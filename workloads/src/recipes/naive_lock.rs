@@ -13,6 +13,7 @@ pub(crate) const NAIVE_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-naive",
     summary: "a lock of one node that all waiters watch; counts the wake-ups of the herd",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe { client: || holder(NaiveLock), misuse: "takes a wake-up for the lock" },
     build: |setup| Rounds::of(|round| LockRequest::draw(round).then_release()).checked_by("holds", setup),

@@ -9,7 +9,18 @@ use serde_json::Value;
 use super::rounds::Round;
 use crate::client::coordinator::{Child, Coordinator, Life, Watching};
 use crate::client::decode;
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
+
+/// The operations of all recipes in which providers register.
+pub(super) const OPERATIONS: &[Declaration] = &[
+    Declaration::writes("register"),
+    Declaration::writes("deregister"),
+    Declaration::reads_and_writes("prove"),
+    Declaration::touches_no_data("crash").local(),
+    Declaration::reads("lookup"),
+    Declaration::reads("view").local(),
+    Declaration::reads("route").local(),
+];
 
 const DIRECTORY: &str = "/grudge/providers";
 

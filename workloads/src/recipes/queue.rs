@@ -7,13 +7,17 @@ use serde_json::Value;
 use super::rounds::{Round, Rounds};
 use crate::client::coordinator::{Coordinator, Life, Recipe, Watching};
 use crate::client::{Program, decode};
-use crate::operation::{Attempt, Invocation};
+use crate::operation::{Attempt, Declaration, Invocation};
 use crate::workload::WorkloadInfo;
+
+/// The operations of both queues.
+const OPERATIONS: &[Declaration] = &[Declaration::writes("enqueue"), Declaration::reads_and_writes("dequeue")];
 
 pub(crate) const QUEUE: WorkloadInfo = WorkloadInfo {
     name: "queue",
     summary: "enqueue and dequeue; checked for linearizability: each element once, first in, first out",
     like: None,
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::Recipe {
         client: || Box::new(Queue),
@@ -27,6 +31,7 @@ pub(crate) const AT_LEAST_ONCE: WorkloadInfo = WorkloadInfo {
     name: "queue-at-least-once",
     summary: "the operations of `queue`; no element is lost, but one may come twice or out of order",
     like: Some("queue"),
+    declared: OPERATIONS,
     takes_locks: false,
     program: Program::PerProtocol,
     build: |setup| drained(round_with_backlog).checked_by("total-queue", setup),

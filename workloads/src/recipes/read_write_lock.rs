@@ -14,6 +14,7 @@ pub(crate) const READ_WRITE_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-read-write",
     summary: "a lock for many readers or one writer, in the order of arrival",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe { client: || holder(ReadWriteLock), misuse: "lets a writer wait only for writers" },
     build: |setup| Rounds::of(round).checked_by("holds", setup),

@@ -12,6 +12,7 @@ pub(crate) const REENTRANT_LOCK: WorkloadInfo = WorkloadInfo {
     name: "lock-reentrant",
     summary: "a lock that its holder enters twice; it is held until the last release",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe {
         client: || holder(ReentrantLock),

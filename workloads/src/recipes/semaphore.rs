@@ -14,6 +14,7 @@ pub(crate) const SEMAPHORE: WorkloadInfo = WorkloadInfo {
     name: "semaphore",
     summary: "a lock with two permits; never more holders than that",
     like: None,
+    declared: super::holder::OPERATIONS,
     takes_locks: true,
     program: Program::Recipe {
         client: || holder(Semaphore),

@@ -14,6 +14,7 @@ pub(crate) const SERVICE_REGISTRY: WorkloadInfo = WorkloadInfo {
     name: "service-registry",
     summary: "providers register, leave and crash; a lookup has the living, and the dead are gone in time",
     like: None,
+    declared: super::provider::OPERATIONS,
     takes_locks: false,
     program: Program::Recipe { client: || Box::<ServiceRegistry>::default(), misuse: "registers by a persistent node" },
     build: |setup| {

@@ -12,13 +12,14 @@ use crate::check::{Check, Property};
 use crate::client::Program;
 use crate::client::transaction::{Procedure, Transaction};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
 pub(crate) const ADYA_G2: WorkloadInfo = WorkloadInfo {
     name: "adya-g2",
     summary: "two transactions insert a row if a predicate finds none; at serializable, only one may commit",
     like: None,
+    declared: &[Declaration::reads_and_writes("insert"), Declaration::reads("read")],
     takes_locks: false,
     program: Program::Transactions(&GuardedInserts),
     build,

@@ -10,6 +10,7 @@ pub(crate) const LIST_APPEND: WorkloadInfo = WorkloadInfo {
     name: "list-append",
     summary: "transactions that append to lists and read them; checked for their isolation level",
     like: None,
+    declared: super::micro_ops::OPERATIONS,
     takes_locks: false,
     program: PROGRAM,
     build: |setup| SHAPE.behaviour(setup),

@@ -13,6 +13,7 @@ pub(crate) const LONG_FORK: WorkloadInfo = WorkloadInfo {
     name: "long-fork",
     summary: "single writes and reads of several keys; all must see the writes in one order",
     like: Some("rw-register"),
+    declared: super::micro_ops::OPERATIONS,
     takes_locks: false,
     program: PROGRAM,
     build: |setup| {

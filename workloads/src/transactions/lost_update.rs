@@ -10,6 +10,7 @@ pub(crate) const LOST_UPDATE: WorkloadInfo = WorkloadInfo {
     name: "lost-update",
     summary: "transactions that read a key and write it; two must not replace the same value",
     like: Some("rw-register"),
+    declared: super::micro_ops::OPERATIONS,
     takes_locks: false,
     program: PROGRAM,
     build: |setup| SHAPE.behaviour(setup),

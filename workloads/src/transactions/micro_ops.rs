@@ -14,8 +14,11 @@ use crate::check::Check;
 use crate::client::Program;
 use crate::client::transaction::{Procedure, Transaction, integer};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::{Behaviour, Setup};
+
+/// The operation of all workloads whose transactions are lists of steps.
+pub(super) const OPERATIONS: &[Declaration] = &[Declaration::reads_and_writes("txn")];
 
 pub(super) const PROGRAM: Program = Program::Transactions(&MicroOps);
 

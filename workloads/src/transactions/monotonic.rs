@@ -11,13 +11,14 @@ use super::phases::{self, TxnSource};
 use crate::client::Program;
 use crate::client::transaction::{Procedure, Transaction, integer, number_or_text};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, Declaration, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const MONOTONIC: WorkloadInfo = WorkloadInfo {
     name: "monotonic",
     summary: "transactions that increment counters or read all of them; none may go back",
     like: None,
+    declared: &[Declaration::reads_and_writes("increment"), Declaration::reads("read")],
     takes_locks: false,
     program: Program::Transactions(&Increments),
     build: |setup| {

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::check::Check;
 
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
-use crate::operation::{Invocation, is_timeout};
+use crate::operation::Invocation;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE};
 
 /// The most keys of a workload that reads all of them in one transaction. etcd compares at most 128.
@@ -134,8 +134,9 @@ impl<S: TxnSource> Generator<Invocation> for FinalSweep<S> {
         if event.kind == Kind::Ok {
             self.recovered.insert(worker);
             self.reads.finish(now, worker);
-        } else if event.error.as_deref().is_some_and(is_timeout) {
-            // Each key is a request of its own, so a slow system may never read all of them in time.
+        } else if event.kind != Kind::Invoke {
+            // Each key is a request of its own, so a slow system may never read all of them in time. A read that has
+            // failed for another reason loses nothing by being split.
             self.reads.split(worker, S::halves);
         }
     }

@@ -9,6 +9,7 @@ pub(crate) const RW_REGISTER: WorkloadInfo = WorkloadInfo {
     name: "rw-register",
     summary: "transactions that write and read registers; checked for their isolation level",
     like: None,
+    declared: super::micro_ops::OPERATIONS,
     takes_locks: false,
     program: PROGRAM,
     build: |setup| SHAPE.behaviour(setup),

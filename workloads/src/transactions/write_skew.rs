@@ -11,6 +11,7 @@ pub(crate) const WRITE_SKEW: WorkloadInfo = WorkloadInfo {
     name: "write-skew",
     summary: "transactions that read two keys and write one; tells serializable from snapshot isolation",
     like: Some("rw-register"),
+    declared: super::micro_ops::OPERATIONS,
     takes_locks: false,
     program: PROGRAM,
     build: |setup| SHAPE.behaviour(setup),

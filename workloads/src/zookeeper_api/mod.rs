@@ -50,6 +50,7 @@ pub(crate) const ZOOKEEPER_API: WorkloadInfo = WorkloadInfo {
     name: "zookeeper-api",
     summary: "send every request of ZooKeeper's API; each answer and each event must be that of a model",
     like: None,
+    declared: &[],
     takes_locks: false,
     program: Program::PerProtocol,
     build,

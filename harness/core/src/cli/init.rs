@@ -14,7 +14,7 @@ use anyhow::Context;
 use clap::Args;
 use grudge_checkers::history::{History, Kind};
 use grudge_checkers::verdict::Verdict;
-use grudge_reports::{Results, terminal};
+use grudge_reports::{Operations, Results, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::quoted;
@@ -23,6 +23,7 @@ use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
+use grudge_workloads::operation::UNSUPPORTED;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
 
@@ -117,7 +118,7 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
                 failed => failed,
             }
         }
-        Err(Failure::Harness(error)) => (Exit::Unknown, advice::on_start(&system, &format!("{error:#}"))),
+        Err(Failure::Harness(error)) => (Exit::Unknown, format!("The system does not start: {}", error.root_cause())),
         Err(refusal) => return Err(refusal),
     };
 
@@ -262,7 +263,11 @@ fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
 fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &Path) -> (Exit, String) {
     let samples = errors_to_show(results, run);
     let errors = advice::on_errors(system, &samples);
-    let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0);
+
+    // A client may leave out an operation, such as a compare-and-set. The trial is `unknown` if it cannot do without it.
+    let is_left_out =
+        |calls: &Operations| results.verdict == Verdict::Valid && calls.errors.keys().all(|error| error == UNSUPPORTED);
+    let never_succeeded = results.operations.iter().filter(|(_, calls)| calls.ok == 0 && !is_left_out(calls));
     let mut refused: Vec<String> =
         never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
 
@@ -309,7 +314,8 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
 fn errors_to_show(results: &Results, run: &Path) -> Vec<ErrorSample> {
     let is_suspect = |sample: &ErrorSample| {
         let calls = results.operations.get(&sample.f);
-        advice::is_refused_read(sample) || calls.is_some_and(|calls| calls.ok == 0 || calls.info > 0)
+        let is_unusual = sample.error != UNSUPPORTED && calls.is_some_and(|calls| calls.ok == 0 || calls.info > 0);
+        advice::is_refused_read(sample) || is_unusual
     };
 
     let mut samples = exchanges::errors(run);

@@ -158,7 +158,7 @@ fn with_programs_in(store: &Path, spec: &TestSpec) -> Result<TestSpec, Failure> 
 /// again after the last fault.
 fn time_limit(spec: &TestSpec, patience: Duration) -> Duration {
     let main_phase = spec::to_std(spec.time) + spec::to_std(spec.max_overtime());
-    let recovery = recovery::limit(spec.time_to_recover());
+    let recovery = recovery::longest(spec.time_to_recover(), spec::to_std(spec.timeout));
     TIME_FACTOR * main_phase + recovery + 2 * patience + TIME_MARGIN
 }
 

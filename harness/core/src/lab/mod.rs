@@ -8,7 +8,6 @@ mod abilities;
 mod budget;
 mod child;
 mod clusters;
-pub(crate) mod crowding;
 mod installations;
 mod load;
 mod sequence;

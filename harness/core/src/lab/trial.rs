@@ -9,9 +9,9 @@ use anyhow::Context;
 use grudge_checkers::history::History;
 use grudge_checkers::verdict::Verdict;
 use grudge_nodes::runtime::sim::{Activity, Violation, ViolationKind};
+use grudge_workloads::check::Doubt;
 use jiff::Timestamp;
 
-use super::crowding;
 use super::stores::TemporaryStore;
 use grudge_reports::{CheckRecord, EarlyEnd, FaultSpan, Triage};
 pub(crate) use grudge_testbed::cluster::role_after;
@@ -44,8 +44,8 @@ enum Record {
 
 struct StoredRecord {
     run: FinishedRun,
-    /// The results of its checks, without those that the lab itself may have caused.
-    judgements: Vec<CheckRecord>,
+    /// Set if it has shared saturated processors with other runs of its lab.
+    was_crowded: bool,
     /// Present if its folder is removed unless it is kept.
     temporary: Option<TemporaryStore>,
 }
@@ -92,19 +92,21 @@ impl Trial {
         temporary: Option<TemporaryStore>,
         was_crowded: bool,
     ) -> Trial {
-        let mut judgements = run.results.judgements.clone();
-        if was_crowded {
-            crowding::excuse_timeouts(&mut judgements);
-        }
-        Trial { spec, took, record: Record::InFolder(Box::new(StoredRecord { run, judgements, temporary })) }
+        Trial { spec, took, record: Record::InFolder(Box::new(StoredRecord { run, was_crowded, temporary })) }
     }
 
-    /// Returns the results of its checks. A failure to recover that the lab itself may have caused is `unknown` here.
+    /// Returns the results of its checks.
     pub(crate) fn judgements(&self) -> &[CheckRecord] {
         match &self.record {
             Record::InMemory(run) => &run.judgements,
-            Record::InFolder(stored) => &stored.judgements,
+            Record::InFolder(stored) => &stored.run.results.judgements,
         }
+    }
+
+    /// Returns true if its system was slow while other runs kept all processors busy, so that it may get a verdict alone.
+    pub(crate) fn was_slowed_by_others(&self) -> bool {
+        let is_slow = |record: &CheckRecord| matches!(record.doubt, Some(Doubt::Slow | Doubt::Late | Doubt::Busy));
+        matches!(&self.record, Record::InFolder(stored) if stored.was_crowded) && self.judgements().iter().any(is_slow)
     }
 
     /// Returns the verdict that its report has.
@@ -179,7 +181,9 @@ impl Trial {
 
     /// Returns the reason why its world could not run it to its end, if so.
     pub(crate) fn halt(&self) -> Option<Halt> {
-        let reason = self.judgements().iter().find(|record| record.checker == programs::CHECK)?.verdict.reason()?;
+        let is_of_world =
+            |record: &&CheckRecord| record.checker == programs::CHECK || record.doubt == Some(Doubt::Handicap);
+        let reason = self.judgements().iter().find(is_of_world)?.verdict.reason()?;
         let Record::InFolder(stored) = &self.record else { return None };
 
         let world = stored.run.results.environment.world.as_ref()?;

@@ -1,12 +1,15 @@
-//! What a client program keeps a run from testing: the options that it ignores, and the answers that it may have lost.
+//! What a client program adds to the results of a run: its assertions that have failed, the options that it ignores, and
+//! the answers that it may have lost.
 
-use grudge_checkers::history::{Event, History, Kind};
-use grudge_testbed::cluster::client::{ClientPool, defect};
+use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_testbed::cluster::client::ClientPool;
+use grudge_testbed::cluster::client::slot::ReportedViolation;
 use grudge_testbed::cluster::tail;
 use grudge_testbed::console::names::{counted, shortened};
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::SecretMask;
-use grudge_workloads::check::CheckRecord;
+use grudge_workloads::check::{CheckRecord, FailedAssertion};
+use grudge_workloads::operation::of_program::{ASSERTION, DIED, EXCEPTION, GARBAGE};
 
 use super::runner::caveats::{Caveat, Warning};
 use super::runner::check_outcome::CheckOutcome;
@@ -24,13 +27,13 @@ pub(super) fn ignored_options(spec: &TestSpec, pool: &ClientPool) -> Vec<Caveat>
     let honoured = pool.honours();
     let is_honoured = |option: &&str| honoured.iter().flatten().any(|named| named == option);
 
-    let warning = |option| Caveat::warning(IGNORED_OPTION, ignored(option, spec, honoured.is_some()));
+    let warning = |option| Caveat::warning(IGNORED_OPTION, ignored(option, spec, honoured.is_some())).about(option);
     chosen_options(spec).filter(|option| !is_honoured(option)).map(warning).collect()
 }
 
 /// Returns true for the warning about this option.
 pub(crate) fn is_about_ignored(option: &str, warning: &Warning) -> bool {
-    warning.topic == IGNORED_OPTION && warning.sentence.starts_with(&format!("`{option}`"))
+    warning.topic == IGNORED_OPTION && warning.option.as_deref() == Some(option)
 }
 
 /// Returns the options that the test sets, among those that only the program can put into effect.
@@ -66,11 +69,13 @@ fn ignored(option: &str, spec: &TestSpec, is_certain: bool) -> String {
     }
 }
 
-/// Adds the failures of the programs to the results of a run's checks.
+/// Adds the failed assertions and the failures of the programs to the results of a run's checks.
 ///
 /// A program that fails in an operation may have had a wrong answer in its hands, so the run is unknown. Only a fault
 /// that can break its connection is taken as a reason.
 pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask, judgements: &mut Vec<CheckRecord>) {
+    judgements.extend(pool.violation().map(|violation| failed_assertion(history, violation, pool.workers(), mask)));
+
     let failures = pool.failures();
     if failures == 0 {
         return;
@@ -87,7 +92,7 @@ pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask, jud
 
     let last_line = tail::last_lines(&pool.log(worker), mask).into_iter().rfind(|line| !line.trim().is_empty());
     let log = match last_line {
-        _ if event.error.as_deref() == Some(defect::GARBAGE) => "grudge.log has the line that it wrote".to_owned(),
+        _ if event.error.as_deref() == Some(GARBAGE) => "grudge.log has the line that it wrote".to_owned(),
         Some(line) => format!("clients/{worker}.log ends with: {}", shortened(line.trim(), MAX_LINE_CHARS)),
         None => format!("clients/{worker}.log is empty"),
     };
@@ -101,6 +106,31 @@ pub(super) fn judge(history: &History, pool: &ClientPool, mask: &SecretMask, jud
         event.error.as_deref().unwrap_or_default(),
     );
     judgements.push(CheckOutcome::Inconclusive(reason).record(CHECK));
+}
+
+/// Reports the first assertion that has failed. No fault excuses it, since the client has had an answer.
+fn failed_assertion(
+    history: &History,
+    violation: &ReportedViolation,
+    workers: usize,
+    mask: &SecretMask,
+) -> CheckRecord {
+    let ReportedViolation { worker, assertion } = violation;
+    let calls = history.operations().unwrap_or_default();
+
+    let failed = calls.iter().filter(|call| call.completion.is_some_and(|end| end.error.as_deref() == Some(ASSERTION)));
+    let is_of_worker = |process| matches!(process, Process::Client(number) if number as usize % workers == *worker);
+    let first = failed.clone().find(|call| is_of_worker(call.process()));
+    let events = first.iter().flat_map(|call| [Some(call.invoke), call.completion]).flatten().cloned().collect();
+
+    let reason = format!(
+        "{}\n  Assertions have failed in {}. If the system may give this answer, for example during a fault, let the \
+         client raise `Fail` if the operation has certainly not happened, and `Info` if it may have.",
+        mask.apply(&assertion.reason),
+        counted(failed.count(), "operation")
+    );
+    let assertion = FailedAssertion { reason, name: assertion.name.as_deref().map(|name| mask.apply(name)) };
+    CheckRecord::new(FailedAssertion::CHECK, assertion.diagnosis("the client", events))
 }
 
 /// An operation in which a program has failed.
@@ -119,7 +149,9 @@ fn unexplained_failures(history: &History, workers: usize) -> Vec<LostAnswer<'_>
     for event in &history.events {
         disturbance.follow(event);
 
-        let may_hide_answer = event.kind == Kind::Info && event.error.as_deref().is_some_and(defect::may_hide_answer);
+        // After these errors, the program may have had an answer, and not have passed it on.
+        let may_hide_answer =
+            event.kind == Kind::Info && matches!(event.error.as_deref(), Some(DIED | GARBAGE | EXCEPTION));
         if may_hide_answer && let Some(worker) = disturbance.undisturbed_worker(event) {
             failures.push(LostAnswer { worker, event });
         }
@@ -130,8 +162,6 @@ fn unexplained_failures(history: &History, workers: usize) -> Vec<LostAnswer<'_>
 
 #[cfg(test)]
 mod tests {
-    use grudge_checkers::history::Process;
-
     use super::*;
 
     /// Counts the unexplained failures in a history of one worker: `ok`, `died`, or the start or stop of a fault.

@@ -29,6 +29,7 @@ pub(crate) mod scratch;
 pub(crate) mod session;
 pub mod sim;
 mod simulated;
+mod start_advice;
 pub mod subprocess;
 pub(crate) mod trial;
 

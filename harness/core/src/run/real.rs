@@ -27,7 +27,7 @@ use jiff::Timestamp;
 use crate::run::deployment::{Deployment, RunningCluster};
 use crate::run::runner::caveats::Caveat;
 use crate::run::runner::{Run, RunResult, messages};
-use crate::run::{FinishedRun, client_programs, first_leader, folder, known, session};
+use crate::run::{FinishedRun, client_programs, first_leader, folder, known, session, start_advice};
 
 /// A run that was checked and has a folder, and only needs a cluster.
 pub(crate) struct PreparedRun {
@@ -116,7 +116,8 @@ impl PreparedRun {
 
         let cluster_spec =
             session::cluster_spec(&system, spec.nodes, &spec.bugs, spec.seed, spec.preparations(), &folder);
-        let cluster = session::up(deployment.up(cluster_spec, &spec.kinds()), &mut stop).await?;
+        let cluster = session::up(deployment.up(cluster_spec, &spec.kinds()), &mut stop).await;
+        let cluster = cluster.map_err(|failure| start_advice::add(failure, &system))?;
 
         let reported = if system.release.is_some() { cluster.running_version().await } else { None };
         system.check_version(reported.as_deref())?;
@@ -215,7 +216,10 @@ fn hide_secrets(judgement: &mut CheckRecord, mask: &SecretMask) {
         Verdict::Unknown { reason } => Some(reason),
     };
     let further = judgement.further.iter_mut().flatten().map(|violation| &mut violation.witness.reason);
-    let others = further.chain(&mut judgement.notes).chain(&mut judgement.detail);
+    let warnings = judgement.warnings.iter_mut().map(|warning| &mut warning.sentence);
+    let logged = judgement.failed_node.iter_mut().flat_map(|node| &mut node.logged);
+
+    let others = further.chain(&mut judgement.notes).chain(&mut judgement.detail).chain(warnings).chain(logged);
     for text in reason.into_iter().chain(others) {
         *text = mask.apply(text);
     }

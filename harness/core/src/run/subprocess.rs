@@ -64,7 +64,7 @@ pub(crate) fn check_exit(command: &str, output: &Output) -> Result<(), Failure> 
         let message = if message.is_empty() { "see its message above".to_owned() } else { message };
         return Err(match code == Exit::BadArguments as i32 {
             true => Failure::BadArguments(message),
-            false => Failure::Harness(anyhow!("`grudge {command}` failed: {message}")),
+            false => Failure::Harness(anyhow!(message).context(format!("`grudge {command}` failed"))),
         });
     }
 

@@ -121,6 +121,7 @@ pub enum ClusterError {
 }
 
 /// The words by which an error says that a node was reached when it was asked for its role.
+#[doc(hidden)]
 pub const ASKED_FOR_ROLE: &str = "was asked for its role";
 
 /// Failure of a remote host.

@@ -3,13 +3,13 @@
 use grudge_checkers::checker::Checker;
 use grudge_checkers::ladder::Level;
 use grudge_checkers::transactions::{Class, Isolation};
-use grudge_workloads::check::Check;
+use grudge_workloads::check::{Check, FailedAssertion};
 
 use super::{ALIASES, CheckId, Finding, begins_with, is_unnamed};
 use crate::store::bundled;
 
 /// Checks whose findings are named by the words of the system under test.
-const OPEN: [&str; 3] = ["liveness", "replicas", "assertions"];
+const OPEN: [&str; 4] = ["liveness", "replicas", "assertions", FailedAssertion::CHECK];
 
 /// Checks that have the same anomalies.
 pub(super) struct Family {

@@ -5,7 +5,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use grudge_checkers::history::{History, Kind, Process};
+use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_workloads::operation::Declarations;
+use grudge_workloads::registry;
 use serde::{Deserialize, Serialize};
 
 use crate::console::names::counted;
@@ -72,17 +74,14 @@ impl FromStr for Require {
     }
 }
 
-/// Operations that can show a client the effects of others, each by itself.
-const OBSERVING_OPERATIONS: [&str; 4] = ["read", "read-local", "check", "work"];
-
 /// Describes the first requirement that a run does not meet.
-pub fn missing(history: &History, faults: &[FaultPeriod], require: Require) -> Option<String> {
+pub fn unmet(history: &History, faults: &[FaultPeriod], require: Require, operations: &Declarations) -> Option<String> {
     let mut invoked = BTreeSet::new();
     let mut answered = BTreeSet::new();
     let mut succeeded = 0;
     let mut during = 0;
-    let mut first_success = u64::MAX;
-    let mut first_update = u64::MAX;
+    let mut first_success = None;
+    let mut first_update = None;
     let faulty = FaultTimes::of(faults);
 
     for event in history.events.iter().filter(|event| event.process != Process::Nemesis) {
@@ -91,10 +90,8 @@ pub fn missing(history: &History, faults: &[FaultPeriod], require: Require) -> O
             answered.insert(event.f.as_str());
             succeeded += 1;
             during += u64::from(faulty.contains(Duration::from_nanos(event.time)));
-            first_success = first_success.min(event.time);
-            if is_update(&event.f) {
-                first_update = first_update.min(event.time);
-            }
+            first_success = first_success.or(Some(event));
+            first_update = first_update.or_else(|| operations.is_update(&event.f).then_some(event));
         }
     }
 
@@ -109,7 +106,7 @@ pub fn missing(history: &History, faults: &[FaultPeriod], require: Require) -> O
         ));
     }
 
-    if let Some(f) = OBSERVING_OPERATIONS.iter().find(|f| invoked.contains(*f) && !answered.contains(*f)) {
+    if let Some(f) = invoked.difference(&answered).find(|f| operations.is_read(f)) {
         return Some(format!("no `{f}` succeeded, so no client could have seen a violation"));
     }
 
@@ -123,11 +120,17 @@ pub fn missing(history: &History, faults: &[FaultPeriod], require: Require) -> O
 
     // A run without faults has no further requirement.
     let healed = faults.iter().map(|period| period.until).max()?;
-    if Duration::from_nanos(first_success) >= healed {
+
+    // In simulation, a success may have the very time at which the last fault ends. The order of the events then tells.
+    let last_of_nemesis = history.events.iter().rfind(|event| event.process == Process::Nemesis);
+    let healed = (healed, last_of_nemesis.map_or(0, |event| event.index));
+    let is_before_heal = |event: &Event| (Duration::from_nanos(event.time), event.index) < healed;
+
+    if !first_success.is_some_and(is_before_heal) {
         return Some("no operation succeeded before the last fault ended, so the faults hit an idle system".to_owned());
     }
 
-    if invoked.iter().any(|f| is_update(f)) && Duration::from_nanos(first_update) >= healed {
+    if invoked.iter().any(|f| operations.is_update(f)) && !first_update.is_some_and(is_before_heal) {
         return Some(
             "no update succeeded before the last fault ended, so the faults had nothing to destroy".to_owned(),
         );
@@ -149,14 +152,21 @@ pub fn missing_elections(changes: u64, require: Require) -> Option<String> {
     ))
 }
 
-/// Returns true if an operation of this name may change the system.
+/// Does what [`unmet`] does, for the operations of registers and sets. Earlier releases had it.
+#[doc(hidden)]
+pub fn missing(history: &History, faults: &[FaultPeriod], require: Require) -> Option<String> {
+    unmet(history, faults, require, &registry::declarations("set"))
+}
+
+/// Returns true if an operation of registers or sets may change the system. Earlier releases had it.
+#[doc(hidden)]
 pub fn is_update(f: &str) -> bool {
-    !OBSERVING_OPERATIONS.contains(&f)
+    registry::declarations("set").is_update(f)
 }
 
 #[cfg(test)]
 mod tests {
-    use grudge_checkers::history::Event;
+    use grudge_workloads::operation::Declaration;
 
     use super::*;
     use crate::fault::{Fault, KillFault, Targets};
@@ -199,6 +209,25 @@ mod tests {
 
         assert_eq!(missing(&history(writes(20).chain([("read", Kind::Ok)])), &until(5), Require::default()), None);
         assert_eq!(missing(&history(writes(20)), &[], Require::default()), None, "no fault, and no read was tried");
+    }
+
+    #[test]
+    fn a_read_has_to_succeed_under_any_name() {
+        let calls = history(std::iter::repeat_n(("put", Kind::Ok), 20).chain([("get", Kind::Fail)]));
+        let reason = |declared: Declaration| unmet(&calls, &[], Require::default(), &[declared].into_iter().collect());
+
+        assert!(reason(Declaration::reads("get")).is_some_and(|why| why.starts_with("no `get` succeeded")));
+        assert_eq!(reason(Declaration::reads_and_writes("get")), None);
+    }
+
+    #[test]
+    fn a_success_in_the_instant_in_which_a_fault_ends_counts_if_it_comes_first() {
+        let write = |index| Event { index, kind: Kind::Ok, f: "write".to_owned(), ..Event::empty() };
+        let heal = |index| Event { process: Process::Nemesis, ..write(index) };
+        let reason = |events| missing(&History { events }, &until(0), Require { ok: 1, ..Require::default() });
+
+        assert_eq!(reason(vec![write(0), heal(1)]), None);
+        assert!(reason(vec![heal(0), write(1)]).is_some());
     }
 
     #[test]

@@ -29,6 +29,7 @@ fn all() -> impl Iterator<Item = Program> {
     let python = python_package![
         "__init__",
         "__main__",
+        "assertions",
         "checks",
         "client",
         "generators",

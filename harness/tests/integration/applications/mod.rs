@@ -1,6 +1,7 @@
 //! Applications of several services from Compose files, and tests in Python.
 
 mod compose;
+mod own_checks;
 mod python;
 
 use std::fs;

@@ -50,7 +50,9 @@ pub(super) fn by_answer(trial: &Trial, symptom: &Symptom, run: &Course) -> Optio
     let record = violations.find(|record| Finding::of(record).is_same_defect(&symptom.finding))?;
     let Verdict::Invalid { witness } = &record.verdict else { return None };
 
-    let arrival = Duration::from_nanos(wrong_answer(&witness.events, Finding::of(record).anomaly())?.time);
+    let declarations = grudge_workloads::registry::declarations(&trial.spec.workload);
+    let answer = wrong_answer(&witness.events, Finding::of(record).anomaly(), &declarations)?;
+    let arrival = Duration::from_nanos(answer.time);
     let is_answer = |it: &&Activity| it.kind == ActivityKind::Replied { delay: arrival - it.at };
     let &Activity { at, node, .. } = run.until(arrival).iter().rfind(is_answer)?;
 

@@ -34,7 +34,7 @@ impl Announcer {
         }
         self.symptoms.extend(new);
 
-        for Warning { topic, sentence } in warnings {
+        for Warning { topic, sentence, .. } in warnings {
             if self.topics.insert(topic.clone()) {
                 tracing::warn!("{topic}: in a run of {}, {sentence}", spec.workload);
             }

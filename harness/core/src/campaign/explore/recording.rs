@@ -19,13 +19,15 @@ use super::recovery::{self, Recovery};
 use super::snapshots;
 use super::timeline::{self, Happening};
 use crate::campaign::symptom::{self, Symptom};
-use crate::lab::{Halt, Job, Study, Trial, crowding};
+use crate::lab::{Halt, Job, Study, Trial};
 use crate::run::runner::caveats::Warning;
 
 /// A test that is made of a moment goes on after it, so this much more time counts towards its cost.
 const TIME_BEYOND_MOMENT: Duration = Duration::from_secs(2);
 /// The unit of costs. Finer differences say nothing, since the cost is an estimate.
 const HAPPENINGS_PER_COST: f64 = 100.0;
+
+const CROWDED: &str = "no recovery in time, while other runs kept all processors busy; try fewer --jobs";
 
 /// What a run has recorded, as far as it can be told before the system is measured. Its history is not kept.
 pub(super) struct Recording {
@@ -44,6 +46,7 @@ pub(super) struct Recording {
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
     pub(super) doubt: Option<String>,
+    was_crowded: bool,
     took: Duration,
     circumstances: Circumstances,
     /// The time of the first operation that has succeeded.
@@ -111,12 +114,14 @@ impl Recording {
             false => Circumstances::of(&schedule, &history.events, &timeline),
         };
 
+        let was_crowded = symptoms.is_empty() && trial.was_slowed_by_others();
         let mut recording = Recording {
             circumstances,
             spec: trial.spec.clone(),
             judgements: trial.judgements().to_vec(),
             leader_changes: trial.leader_changes(),
-            doubt: symptom::doubt(trial.judgements(), &symptoms),
+            doubt: if was_crowded { Some(CROWDED.to_owned()) } else { symptom::doubt(trial.judgements(), &symptoms) },
+            was_crowded,
             symptoms,
             outcomes: Behaviour::of_history(&trial.spec.workload, &history),
             functions: trial.functions(),
@@ -160,12 +165,10 @@ impl Recording {
             }
         }
 
-        let crowding = crowding::excuse(&self.judgements).filter(|_| self.symptoms.is_empty());
-
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
-            doubt: crowding.map(str::to_owned).or(self.doubt),
-            was_crowded: crowding.is_some(),
+            doubt: self.doubt,
+            was_crowded: self.was_crowded,
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour,

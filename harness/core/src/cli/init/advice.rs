@@ -1,63 +1,14 @@
-//! What `grudge init` tells the author of a file whose system does not start, or refuses requests.
+//! What `grudge init` tells the author of a file whose system refuses requests.
 
-use grudge_testbed::cluster::ASKED_FOR_ROLE;
 use grudge_testbed::console::names::counted;
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::System;
-use grudge_workloads::client::Leader;
 use grudge_workloads::client::http::{HttpBinding, ResponseMatcher};
+use grudge_workloads::operation::ErrorKind;
 use serde_json::Value;
-
-use crate::run::runner::caveats::is_unreadable;
 
 /// The most errors that are shown with their exchanges.
 const MAX_SAMPLES: usize = 3;
-
-/// Explains why a system has not started.
-pub(super) fn on_start(system: &System, error: &str) -> String {
-    let error = error.trim_start_matches("`grudge test` failed: ");
-    let mut advice = vec![format!("The system does not start: {error}")];
-
-    // A command is run whether or not its node can be reached.
-    let was_asked = error.contains(ASKED_FOR_ROLE);
-    let was_reached = was_asked && system.leader.as_ref().is_none_or(|leader| leader.command.is_empty());
-    advice.extend(system.leader.as_ref().filter(|_| was_asked).map(on_leader));
-
-    let misses_file =
-        ["No such file", "not found", "No module named", "Cannot find"].iter().any(|it| error.contains(it));
-    if misses_file && !was_reached && system.fixed_size().is_none() && !system.has_images() {
-        advice.push(
-            "A node starts in a folder of its own. Begin the paths of your files with {here}, which is the folder of \
-             the system's file, or let a script change to it first."
-                .to_owned(),
-        );
-    }
-
-    if error.contains("was not ready") {
-        let port = system.client_port;
-        if !was_reached {
-            advice.push(format!(
-                "Each node must accept connections on port {port} (`client-port`) of its address {{ip}}, or of \
-                 0.0.0.0. Clients cannot reach one that listens on localhost."
-            ));
-        }
-        advice.push("If it only starts slowly, set `patience = \"2m\"`.".to_owned());
-    }
-    advice.join("\n")
-}
-
-/// Says which answers the table `[leader]` waits for.
-fn on_leader(leader: &Leader) -> String {
-    let place = match leader.pointer.as_str() {
-        _ if leader.by_status => " as its status".to_owned(),
-        "" => " as its whole answer (`pointer = \"/role\"` selects a part of JSON)".to_owned(),
-        pointer => format!(" at {pointer}"),
-    };
-    let others = leader.follows.as_ref().map(|follows| format!(", and the others {follows}")).unwrap_or_default();
-    let keys = if leader.request.is_some() { " Its request can have `headers`, and a `body` or a `form`." } else { "" };
-
-    format!("The table [leader] expects one node to answer {}{place}{others}.{keys}", leader.is)
-}
 
 /// Shows the first of these errors with their requests and answers, and what the file expects instead.
 pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String> {
@@ -72,7 +23,7 @@ pub(super) fn on_errors(system: &System, samples: &[ErrorSample]) -> Vec<String>
             lines.push(on_follower(http, &entry));
             continue;
         }
-        if is_unreadable(error) {
+        if ErrorKind::of_reserved_word(error) == Some(ErrorKind::Unreadable) {
             lines.push(
                 "  That is no number. If the value is a part of it, say which in `read`: `value = \"/value\"`."
                     .to_owned(),

@@ -8,7 +8,8 @@ use grudge_reports::Results;
 use grudge_testbed::finding::{CheckId, Findings};
 use grudge_testbed::spec::{TestSpec, to_std};
 use grudge_testbed::store::RunFolder;
-use grudge_workloads::operation::is_timeout;
+use grudge_workloads::check::Doubt;
+use grudge_workloads::operation::ErrorKind;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
 
@@ -33,8 +34,18 @@ impl Slowness {
             return Ok(None);
         }
 
-        let mut errors = results.operations.values().flat_map(|calls| calls.errors.keys());
-        if errors.any(|error| is_timeout(error)) {
+        // The probe of the recovery phase has tried whether the system is slow. A call that timed out before that phase
+        // may belong to an operation that it does not have.
+        let history = history_file::read(&folder.history())?;
+        let timeout = to_std(results.spec.timeout);
+        let is_slow = results.judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_timeouts));
+
+        if is_slow
+            || history
+                .operations()?
+                .iter()
+                .any(|call| ErrorKind::of_recorded(call, timeout) == Some(ErrorKind::Timeout))
+        {
             return Ok(Some(Slowness::Calls));
         }
 
@@ -47,7 +58,6 @@ impl Slowness {
         let is_late = |event: &Event| event.kind == Kind::Fail && Duration::from_nanos(event.time) > expected_end;
         let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
 
-        let history = history_file::read(&folder.history())?;
         let has_waited = history.events.iter().any(is_late) || liveness.any(|record| record.verdict != Verdict::Valid);
         Ok(has_waited.then_some(Slowness::Backlog))
     }

@@ -18,7 +18,6 @@
 //! holds its call while other threads run for 3 ms.
 
 mod environment;
-mod handicaps;
 mod inputs;
 pub(crate) mod order;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
@@ -241,15 +240,6 @@ fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: R
                 .in_environment(Environment::here())
         }
     };
-
-    if let Some(refusal) = &report.record.refusal {
-        results = handicaps::after_refusal(results, refusal);
-    }
-
-    // A slowdown explains only a late recovery, which a world that has halted does not check.
-    if let (Some(slowdown), None) = (&report.record.slowdown, report.record.early_end) {
-        results = handicaps::after_slowdown(results, slowdown);
-    }
 
     // The guest's clock and paths mean nothing outside.
     results.started = started;

@@ -4,7 +4,7 @@ use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::Event;
 use grudge_checkers::verdict::Witness;
 use grudge_testbed::finding::{CheckId, NO_RECOVERY};
-use grudge_workloads::check::{CheckRecord, FailureClass};
+use grudge_workloads::check::{CheckRecord, Doubt, FailureClass};
 
 /// The outcome of a check. Each way to fail is a [`FailureClass`], so a check cannot fail without choosing one.
 #[derive(Debug, PartialEq)]
@@ -20,6 +20,8 @@ pub(crate) enum CheckOutcome {
         reason: String,
         events: Vec<Event>,
     },
+    /// The system seems to have given up, but that proves nothing against it.
+    Doubtful(Doubt, String),
     /// The machine has run out of resources.
     Overload(String),
     /// Too few operations have succeeded.
@@ -53,6 +55,10 @@ impl CheckOutcome {
                 (FailureClass::Violation, invalid(&anomaly, reason, Vec::new()))
             }
             CheckOutcome::Liveness { reason, events } => (FailureClass::Liveness, invalid(NO_RECOVERY, reason, events)),
+            CheckOutcome::Doubtful(doubt, reason) => {
+                let record = CheckRecord::new(check.name(), Diagnosis::unknown(reason));
+                return CheckRecord { class: Some(doubt.class()), doubt: Some(doubt), ..record };
+            }
             CheckOutcome::Overload(reason) => (FailureClass::Overload, Diagnosis::unknown(reason)),
             CheckOutcome::TooLittle(reason) => (FailureClass::TooLittle, Diagnosis::unknown(reason)),
             CheckOutcome::Inconclusive(reason) => (FailureClass::Inconclusive, Diagnosis::unknown(reason)),

@@ -4,38 +4,33 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, History, Process};
+use grudge_checkers::history::History;
 use grudge_checkers::paired::PairedHistory;
+use grudge_linux::simulation::Handicaps;
 use grudge_nodes::replica::NodeId;
 use grudge_nodes::replica::agreement::ReplicaInvariants;
 use grudge_nodes::runtime::events;
-use grudge_reports::CrashReason;
 use grudge_reports::plot::seconds;
+use grudge_reports::{CrashReason, first_line};
 use grudge_testbed::cluster::Crash;
-use grudge_testbed::cluster::client::defect;
 use grudge_testbed::cluster::log_text::readable;
 use grudge_testbed::finding::CheckId;
-use grudge_testbed::nemesis::{FaultTimes, NemesisReport};
+use grudge_testbed::nemesis::NemesisReport;
 use grudge_testbed::spec::require::{self, Require};
-use grudge_workloads::check::CheckRecord;
+use grudge_workloads::check::{CheckRecord, FailedNode};
+use grudge_workloads::operation::Declarations;
 use nix::sys::signal::Signal;
 
-use super::caveats::{self, AnswerTally, Caveat};
+use super::caveats::Caveat;
 use super::check_outcome::CheckOutcome;
-use super::core::UnrecoveredWorker;
-use super::countdown::FallingNumber;
 use super::monitor::DetectedViolation;
 use super::outcome::RunOutcome;
-use super::recovery::{self, Headway, Recovery};
-use super::refusal::{self, Refusal};
-use super::slowness::Stall;
-use super::{followers, held_locks, log_signature, silenced};
-
-/// Number of a worker's last events in a counterexample.
-const MAX_EVENTS_PER_WORKER: usize = 4;
+use super::recovery::doubt::{self, Circumstances};
+use super::recovery::liveness;
+use super::{log_signature, silenced};
 
 /// The requirements of a run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CheckOptions {
     /// Set if faults were to be injected.
     pub(crate) faults: bool,
@@ -49,36 +44,47 @@ pub(crate) struct CheckOptions {
     pub(crate) workers: usize,
     /// The time after which a client gives a call up.
     pub(crate) timeout: Duration,
+    /// What the operations of its workload do.
+    pub(crate) declarations: Declarations,
+    /// What a simulation of its programs has done to them.
+    pub(crate) handicaps: Handicaps,
 }
 
 /// Returns the results of all checks, in the order in which they are reported.
-pub(super) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: CheckOptions) -> Vec<CheckRecord> {
-    let mut crashes = processes(&outcome.crashes).record_with(CheckId::Processes, crash_detail(&outcome.crashes));
+pub(super) fn harness(history: &PairedHistory<'_>, outcome: &RunOutcome, options: &CheckOptions) -> Vec<CheckRecord> {
+    let mut crashes =
+        processes(&outcome.crashes, &options.handicaps).record_with(CheckId::Processes, crash_detail(&outcome.crashes));
 
     // A crash stops the workers, so their last call dates it.
-    let last_call = history.operations().last().filter(|_| crashes.anomaly.is_some());
-    crashes.moment = last_call.map(|call| seconds(call.invoke.time));
+    if crashes.anomaly.is_some() {
+        crashes.moment = history.operations().last().map(|call| seconds(call.invoke.time));
+        crashes.failed_node = outcome.crashes.iter().find(|crash| is_unexplained(crash)).map(failed_node);
+    }
 
     let mut judgements = vec![crashes];
-    if let Some(ended @ Recovery { unrecovered, .. }) = &outcome.recovery {
-        let recovery = doubt_of_failure(history, ended, &outcome.nemesis, options)
-            .unwrap_or_else(|| liveness(history.history(), unrecovered, options.faults, options.recovery));
-        let error = refusal::persisting_error(unrecovered).map(|error| refusal::signature(unrecovered, error));
-        judgements.push(recovery.record_with(CheckId::Liveness, error));
+    if let Some(recovery) = &outcome.recovery {
+        let circumstances = Circumstances {
+            harness_failure: outcome.nemesis.failure.as_deref(),
+            handicaps: &options.handicaps,
+            workers: options.workers,
+            recovery: options.recovery,
+            timeout: options.timeout,
+        };
+        judgements.push(liveness::judge(history.history(), recovery, circumstances, options.faults));
     }
 
     if options.faults {
         // A run that ended early may not have reached its first fault.
         let interrupted = outcome.interrupted || outcome.violation.is_some();
-        judgements.push(in_force(history, &outcome.nemesis, interrupted, options.any_of).record(CheckId::Faults));
+        judgements.push(in_force(history, &outcome.nemesis, interrupted, options).record(CheckId::Faults));
     }
 
-    if let Some(failure) = completeness(history.history(), outcome, options.require) {
+    if let Some(failure) = completeness(history.history(), outcome, options) {
         judgements.push(failure.record(CheckId::Completeness));
     }
 
     let no_failover = outcome.nemesis.outage_without_failover.filter(|_| options.nodes > 1).map(Caveat::no_failover);
-    for caveat in AnswerTally::caveats(history.events(), options.workers, options.require).chain(no_failover) {
+    for caveat in outcome.answers.caveats(options.require).chain(no_failover) {
         caveat.add_to(&mut judgements);
     }
     judgements
@@ -123,8 +129,9 @@ pub(super) fn replicas(files: &[(NodeId, PathBuf)]) -> Option<CheckRecord> {
     Some(outcome.record(CheckId::Replicas))
 }
 
-/// Checks that no node crashed. If another program has killed one, or damage explains its exit, the verdict is unknown.
-fn processes(crashes: &[Crash]) -> CheckOutcome {
+/// Checks that no node crashed. If another program has killed one, or damage or a refused call
+/// explains its exit, the verdict is unknown.
+fn processes(crashes: &[Crash], handicaps: &Handicaps) -> CheckOutcome {
     let unexplained: Vec<&Crash> = crashes.iter().filter(|crash| is_unexplained(crash)).collect();
     if let Some(first) = unexplained.first() {
         let sentence = |crash: &&Crash| {
@@ -133,7 +140,10 @@ fn processes(crashes: &[Crash]) -> CheckOutcome {
             format!("{reason}{}", log(crash))
         };
         let reason = unexplained.iter().map(sentence).collect::<Vec<_>>().join("\n");
-        return CheckOutcome::Violation { anomaly: crash_anomaly(first), reason };
+        return match &handicaps.refusal {
+            Some(refusal) => doubt::of_handicap(refusal, first_line(&reason)),
+            None => CheckOutcome::Violation { anomaly: crash_anomaly(first), reason },
+        };
     }
 
     let Some(crash @ Crash { node, status, .. }) = crashes.first() else { return CheckOutcome::Passed };
@@ -169,6 +179,11 @@ fn is_unexplained(crash: &Crash) -> bool {
     !crash.killed && crash.after.is_none()
 }
 
+fn failed_node(crash: &Crash) -> Box<FailedNode> {
+    let logged = crash.last_words.as_ref().map(ToString::to_string);
+    Box::new(FailedNode { node: crash.node.clone(), status: Some(crash.status.clone()), logged })
+}
+
 /// Tells the first crash from others: by the line in which its node has said why, or else by its exit code.
 fn crash_detail(crashes: &[Crash]) -> Option<String> {
     let Crash { last_words, signal, status, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
@@ -195,147 +210,12 @@ fn crash_anomaly(crash: &Crash) -> String {
     }
 }
 
-/// Returns the outcome for workers that have not finished, if that proves nothing against the system.
-fn doubt_of_failure(
-    history: &PairedHistory<'_>,
-    Recovery { unrecovered, headway }: &Recovery,
-    nemesis: &NemesisReport,
-    options: CheckOptions,
-) -> Option<CheckOutcome> {
-    if unrecovered.is_empty() {
-        return None;
-    }
-    if let Some(failure) = &nemesis.failure {
-        let reason = format!("the system did not recover, but a failure of grudge may be the cause: {failure}");
-        return Some(CheckOutcome::Inconclusive(reason));
-    }
-
-    if let Some(headway) = headway {
-        let (sign, load) = match headway {
-            Headway::Successes => ("operations still succeeded".to_owned(), "--concurrency"),
-            Headway::Countdown(FallingNumber { from, to }) => {
-                (format!("a number in the answers was still falling (from {from} to {to}) like a backlog"), "--rate")
-            }
-        };
-        return Some(CheckOutcome::TooLittle(format!(
-            "{sign}, but {} of {} workers had not finished their last operations after {} s: raise --recovery, or lower {load}",
-            unrecovered.len(),
-            options.workers,
-            recovery::limit(options.recovery).as_secs_f64()
-        )));
-    }
-
-    // An answer that was already unreadable before the first fault is a habit of the server, and no damage.
-    if let Some(error) = refusal::persisting_error(unrecovered).filter(|error| caveats::is_unreadable(error)) {
-        let mut undisturbed = history.events().iter().take_while(|event| event.process != Process::Nemesis);
-        if undisturbed.any(|event| event.error.as_deref() == Some(error)) {
-            let reason = format!("the client cannot read the system's answers ({error}), so recovery was not checked");
-            return Some(CheckOutcome::Inconclusive(reason));
-        }
-    }
-
-    if let Some(reason) = followers::excuse(history.events(), unrecovered, options.workers) {
-        return Some(CheckOutcome::Inconclusive(reason));
-    }
-
-    let faults = FaultTimes::of(&nemesis.periods);
-    let CheckOptions { workers, timeout, .. } = options;
-    Stall { operations: history.operations(), unrecovered, faults, workers, timeout }
-        .excuse()
-        .map(CheckOutcome::TooLittle)
-}
-
-/// Checks that every worker completed its operations after the final heal.
-fn liveness(history: &History, unrecovered: &[UnrecoveredWorker], faults: bool, recovery: Duration) -> CheckOutcome {
-    if unrecovered.is_empty() {
-        return CheckOutcome::Passed;
-    }
-
-    let workers = describe_workers(unrecovered);
-
-    if unrecovered.iter().all(|worker| defect::is_client_error(&worker.errors)) {
-        return CheckOutcome::Inconclusive(format!(
-            "the client program failed, so recovery was not checked: {workers}; the run's folder has its log: \
-             clients/{}.log",
-            unrecovered[0].worker.0
-        ));
-    }
-
-    if unrecovered.iter().all(|worker| defect::is_unimplemented(&worker.errors)) {
-        return CheckOutcome::Inconclusive(format!(
-            "the system does not implement a request of this workload, so recovery was not checked: {workers}"
-        ));
-    }
-
-    let end = if faults { "the last fault was healed" } else { "the end of the main phase, without any fault" };
-
-    // If workers were waiting for a lock, its holder is the likely cause.
-    let waits = unrecovered.iter().flat_map(|worker| &worker.errors).any(|error| error == "acquire taken");
-    let holder = held_locks::first(history).filter(|_| waits);
-
-    let error = refusal::persisting_error(unrecovered);
-    let refusal = error.and_then(|error| Refusal::of(history, error));
-    let said = error.and_then(|error| refusal::words(unrecovered, error));
-
-    let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said.as_deref())));
-    let reason = format!(
-        "{}{} s after {end}, these workers had not completed their operations: {workers}",
-        cause.map(|cause| format!("{cause}\n  ")).unwrap_or_default(),
-        recovery.as_secs_f64()
-    );
-
-    let mut events: Vec<Event> = match refusal {
-        Some(refusal) => refusal.events(history),
-        None => unrecovered.iter().take(2).flat_map(|worker| last_events(history, worker)).collect(),
-    };
-    events.sort_by_key(|event| event.index);
-
-    // Two workers of one node share their last events, and the first refusal may be the last.
-    events.dedup_by_key(|event| event.index);
-    CheckOutcome::Liveness { reason, events }
-}
-
-/// Lists workers with their last errors. Most have the same errors, so they are grouped by them.
-pub(crate) fn describe_workers(unrecovered: &[UnrecoveredWorker]) -> String {
-    let mut groups: Vec<(String, Vec<String>)> = Vec::new();
-    for worker in unrecovered {
-        let mut errors = worker.errors.clone();
-        errors.dedup();
-        let errors = if errors.is_empty() { "none".to_owned() } else { errors.join(", ") };
-        let name = format!("worker {} at {}", worker.worker.0, worker.node);
-
-        match groups.iter_mut().find(|(others, _)| *others == errors) {
-            Some((_, workers)) => workers.push(name),
-            None => groups.push((errors, vec![name])),
-        }
-    }
-
-    let sentence = |(errors, workers): (String, Vec<String>)| format!("{} (last errors: {errors})", workers.join(", "));
-    groups.into_iter().map(sentence).collect::<Vec<_>>().join("; ")
-}
-
-/// Returns the last events of a worker's process or node, oldest first.
-fn last_events(history: &History, worker: &UnrecoveredWorker) -> Vec<Event> {
-    let process = Process::Client(worker.process);
-    let mut events: Vec<Event> = history
-        .events
-        .iter()
-        .rev()
-        .filter(|event| event.process == process || event.node.as_deref() == Some(&worker.node))
-        .take(MAX_EVENTS_PER_WORKER)
-        .cloned()
-        .collect();
-
-    events.reverse();
-    events
-}
-
 /// Checks that all faults have a receipt.
 fn in_force(
     history: &PairedHistory<'_>,
     report: &NemesisReport,
     interrupted: bool,
-    any_of: Option<usize>,
+    options: &CheckOptions,
 ) -> CheckOutcome {
     if let Some(unhealed) = &report.unhealed {
         return CheckOutcome::Inconclusive(format!(
@@ -347,7 +227,7 @@ fn in_force(
         None if report.in_force == 0 && !interrupted => CheckOutcome::Inconclusive(
             "no fault was injected: the reasons are in the fault table; a longer --time may help".to_owned(),
         ),
-        None => silenced::impossible(history.operations(), &report.periods, any_of)
+        None => silenced::impossible(history.operations(), &report.periods, options.any_of, &options.declarations)
             .map_or(CheckOutcome::Passed, CheckOutcome::Inconclusive),
         Some(first) => CheckOutcome::Inconclusive(format!(
             "{} not injected, or not proven to be in force until the end; the first: {first}",
@@ -361,7 +241,7 @@ fn in_force(
 }
 
 /// Checks that the run was not cut short and meets the minimum activity. Returns `None` if it passes.
-fn completeness(history: &History, outcome: &RunOutcome, require: Require) -> Option<CheckOutcome> {
+fn completeness(history: &History, outcome: &RunOutcome, options: &CheckOptions) -> Option<CheckOutcome> {
     if let Some(DetectedViolation { checker, reason, index, time }) = &outcome.violation {
         return Some(CheckOutcome::Inconclusive(format!(
             "the run ended early (--fail-fast) at {:.1} s, after event {index} violated `{checker}`: {reason}; the other \
@@ -375,7 +255,9 @@ fn completeness(history: &History, outcome: &RunOutcome, require: Require) -> Op
             "the run was interrupted; the other checks cover the operations until then".to_owned(),
         ));
     }
-    let missing = require::missing(history, &outcome.nemesis.periods, require);
+
+    let require = options.require;
+    let missing = require::unmet(history, &outcome.nemesis.periods, require, &options.declarations);
     missing.or_else(|| require::missing_elections(outcome.nemesis.leader_changes, require)).map(CheckOutcome::TooLittle)
 }
 
@@ -386,8 +268,41 @@ mod tests {
     use grudge_testbed::fault::FaultError;
     use grudge_workloads::check::FailureClass;
     use grudge_workloads::generator::Worker;
+    use grudge_workloads::operation::ErrorKind;
 
     use super::*;
+    use crate::run::runner::caveats::AnswerTally;
+    use crate::run::runner::failed_call::FailedCall;
+    use crate::run::runner::recovery::{Ending, Recovery, UnrecoveredWorker};
+
+    fn processes(crashes: &[Crash]) -> CheckOutcome {
+        super::processes(crashes, &Handicaps::default())
+    }
+
+    fn options() -> CheckOptions {
+        CheckOptions {
+            faults: true,
+            recovery: Duration::ZERO,
+            require: Require::default(),
+            any_of: None,
+            nodes: 1,
+            workers: 1,
+            timeout: Duration::ZERO,
+            declarations: Declarations::default(),
+            handicaps: Handicaps::default(),
+        }
+    }
+
+    fn uneventful() -> RunOutcome {
+        RunOutcome {
+            nemesis: NemesisReport::default(),
+            crashes: Vec::new(),
+            recovery: None,
+            interrupted: false,
+            violation: None,
+            answers: AnswerTally::new(1),
+        }
+    }
 
     /// The events of one node, for each of its processes.
     type Incarnations<'a> = &'a [&'a [Reported]];
@@ -485,9 +400,8 @@ mod tests {
     #[test]
     fn an_idle_run_has_another_class_than_an_interrupted_one() {
         let class = |interrupted| {
-            let nemesis = NemesisReport::default();
-            let outcome = RunOutcome { nemesis, crashes: vec![], recovery: None, interrupted, violation: None };
-            completeness(&History::default(), &outcome, Require::default())?.record("completeness").class
+            let outcome = RunOutcome { interrupted, ..uneventful() };
+            completeness(&History::default(), &outcome, &options())?.record("completeness").class
         };
 
         assert_eq!(class(false), Some(FailureClass::TooLittle));
@@ -503,29 +417,21 @@ mod tests {
                 worker: Worker(0),
                 process: 0,
                 node: "n1".to_owned(),
-                errors: vec!["read connection-refused".to_owned()],
+                errors: vec![FailedCall {
+                    f: "read",
+                    error: "connection-refused".to_owned(),
+                    kind: ErrorKind::Unreachable,
+                }],
                 said: None,
             };
 
-            let outcome = RunOutcome {
-                nemesis,
-                crashes: vec![],
-                recovery: Some(Recovery { unrecovered: vec![worker], headway: None }),
-                interrupted: false,
-                violation: None,
-            };
+            let ending = Ending::Stalled { waited: None, needed: Duration::ZERO };
+            let recovery = Some(Recovery { unrecovered: vec![worker], ending });
+            let outcome = RunOutcome { nemesis, recovery, ..uneventful() };
 
-            let options = CheckOptions {
-                faults: true,
-                recovery: Duration::ZERO,
-                require: Require::default(),
-                any_of: None,
-                nodes: 1,
-                workers: 1,
-                timeout: Duration::ZERO,
-            };
             let history = History::default();
-            let record = harness(&PairedHistory::new(&history).expect("it is empty"), &outcome, options).swap_remove(1);
+            let record =
+                harness(&PairedHistory::new(&history).expect("it is empty"), &outcome, &options()).swap_remove(1);
             (record.verdict.name(), record.class)
         };
 

@@ -7,6 +7,7 @@ const CHANGING_DATA: [&str; 2] = ["action", "file"];
 
 /// Follows a history. A client may notice a broken connection long after the fault, so a worker counts as disturbed
 /// until one of its operations has succeeded with no fault in force.
+#[derive(Clone)]
 pub(crate) struct Disturbance {
     faults_in_force: usize,
     is_disturbed: Vec<bool>,

@@ -88,6 +88,7 @@ impl FakeRegister {
             program: grudge_workloads::client::Program::PerProtocol,
             name: "memory",
             planner: None,
+            declarations: grudge_workloads::registry::declarations("register"),
             connect: Arc::new(self.clone()),
             main: WriteAndRead { next: 0 }.time_limit(time).boxed(),
             overtime: Overtime::default(),

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use grudge_linux::mutex::lock;
+use grudge_linux::simulation::Handicaps;
 use grudge_testbed::cluster::exit::SHUTDOWN_TIME;
 use grudge_testbed::cluster::file_writes::FileWrites;
 use grudge_testbed::cluster::tail::Tail;
@@ -14,12 +15,13 @@ use grudge_testbed::fault::Harm;
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::FaultPeriod;
 use grudge_testbed::system::{SecretMask, System, shows_undefined_behaviour};
-use grudge_workloads::check::CheckRecord;
+use grudge_workloads::check::{CheckRecord, FailedNode};
 use tokio::time::{Instant, sleep};
 
 use super::check_outcome::CheckOutcome;
 use super::log_signature;
 use super::outcome::RunOutcome;
+use super::recovery::doubt;
 
 /// Interval between two reads of the logs.
 const READ_INTERVAL: Duration = Duration::from_millis(200);
@@ -100,8 +102,8 @@ impl LogWatch {
     }
 
     /// See [`LogSearch::judge`].
-    pub(super) fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
-        self.lock().judge(outcome)
+    pub(super) fn judge(&self, outcome: &RunOutcome, handicaps: &Handicaps) -> Option<CheckRecord> {
+        self.lock().judge(outcome, handicaps)
     }
 }
 
@@ -139,7 +141,7 @@ impl LogSearch {
 
     /// Judges the first line that no fault explains, or else reports the first one for information. The lines of a node
     /// that has crashed are shown with its crash.
-    fn judge(&self, outcome: &RunOutcome) -> Option<CheckRecord> {
+    fn judge(&self, outcome: &RunOutcome, handicaps: &Handicaps) -> Option<CheckRecord> {
         let has_crashed = |node: &str| {
             outcome.crashes.iter().any(|crash| crash.node == node && !crash.killed && crash.after.is_none())
         };
@@ -149,7 +151,8 @@ impl LogSearch {
 
         let FatalLine { node, time, text } = line;
         let when = time.map_or("before the run".to_owned(), |time| format!("at {:.1} s", time.as_secs_f64()));
-        let logged = format!("{node} logged {when}: {}", shortened(&log_text::readable(text), MAX_LINE_CHARS));
+        let words = shortened(&log_text::readable(text), MAX_LINE_CHARS).to_string();
+        let logged = format!("{node} logged {when}: {words}");
 
         if let Some(FaultPeriod { fault, .. }) = cause(line) {
             let outcome = CheckOutcome::Inconclusive(format!("`{fault}` may be the reason that {logged}"));
@@ -161,10 +164,15 @@ impl LogSearch {
             return Some(CheckOutcome::Inconclusive(reason).record(CheckId::Logs));
         }
 
+        if let Some(refusal) = &handicaps.refusal {
+            return Some(doubt::of_handicap(refusal, &logged).record(CheckId::Logs));
+        }
+
         let reason = format!("{logged}\n  nodes/{node}/log has the rest; `harmless-lines` of the system can excuse it");
         let violation = CheckOutcome::Violation { anomaly: "fatal log line".to_owned(), reason };
         let moment = time.map(|time| time.as_secs_f64());
-        Some(CheckRecord { moment, ..violation.record_with(CheckId::Logs, log_signature::of(text)) })
+        let failed_node = Some(Box::new(FailedNode { node: node.clone(), status: None, logged: Some(words) }));
+        Some(CheckRecord { moment, failed_node, ..violation.record_with(CheckId::Logs, log_signature::of(text)) })
     }
 
     /// Returns true if a program may give up with this line because of that fault.

@@ -14,12 +14,13 @@ use grudge_testbed::console::stop::{Stop, Stopper};
 use grudge_testbed::nemesis::NemesisRow;
 use grudge_workloads::client::Target;
 use grudge_workloads::generator::{Generator, Overtime, Worker};
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{Declarations, Invocation};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::core::{Completion, HistoryWriter, RunnerCore};
+use super::caveats::AnswerTally;
+use super::core::{Assignment, Completion, Crew, HistoryWriter, RunnerCore};
 use super::history_file::HistoryFile;
 use super::monitor::{DetectedViolation, ViolationMonitor};
 use super::progress::ProgressLine;
@@ -34,7 +35,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// The task of a worker, and the channel for its operations.
 struct WorkerTask {
     /// None once the worker was told to close its client and to end.
-    calls: Option<mpsc::Sender<Invocation>>,
+    calls: Option<mpsc::Sender<Assignment>>,
     task: JoinHandle<()>,
 }
 
@@ -42,6 +43,15 @@ struct WorkerTask {
 pub(crate) struct FailFast {
     pub(crate) monitor: ViolationMonitor,
     pub(crate) stopper: Stopper,
+}
+
+/// The clients of a run, and what they call.
+pub(crate) struct Callers<'a> {
+    pub(crate) clients: &'a Clients,
+    /// The i-th worker is bound to target i modulo their number.
+    pub(crate) targets: &'a [Target],
+    pub(crate) workers: usize,
+    pub(crate) declarations: Declarations,
 }
 
 /// Runs the phases of a test; see the module's documentation.
@@ -56,13 +66,11 @@ pub(crate) struct Interpreter {
 }
 
 impl Interpreter {
-    /// Starts `concurrency` workers, the i-th bound to target i modulo their number.
+    /// Starts the workers.
     pub(crate) fn new(
         history_file: HistoryFile,
         FailFast { monitor, stopper }: FailFast,
-        targets: &[Target],
-        concurrency: usize,
-        clients: &Clients,
+        Callers { clients, targets, workers: concurrency, declarations }: Callers<'_>,
         rows: mpsc::UnboundedReceiver<NemesisRow>,
         progress: ProgressLine,
     ) -> Interpreter {
@@ -77,7 +85,9 @@ impl Interpreter {
             })
             .collect();
 
-        let core = RunnerCore::new(history_file, monitor, &nodes, concurrency).announcing_caveats();
+        let timeout = targets.iter().map(|target| target.timeout).max().unwrap_or_default();
+        let crew = Crew { nodes, workers: concurrency, timeout, declarations };
+        let core = RunnerCore::new(history_file, monitor, crew).announcing_caveats();
         Interpreter { core, workers, completions, rows, progress, stopper }
     }
 
@@ -89,6 +99,11 @@ impl Interpreter {
     /// Returns the violation that ended the run early.
     pub(crate) fn violation(&self) -> Option<&DetectedViolation> {
         self.core.violation()
+    }
+
+    /// Returns the outcomes of the operations so far.
+    pub(crate) fn answers(&self) -> &AnswerTally {
+        self.core.answers()
     }
 
     /// Runs the main phase until its generator has no more operations, `limit` and the overtime have passed, the run is
@@ -112,7 +127,7 @@ impl Interpreter {
         self.drain(generator).await
     }
 
-    /// Runs the recovery phase in the same way, but for as long as its workers make progress.
+    /// Runs the recovery phase in the same way, but for as long as its workers make progress, and then its probe.
     ///
     /// # Errors
     /// As for the main phase.
@@ -132,9 +147,7 @@ impl Interpreter {
             // A server may admit only so many connections, so idle workers must not keep the others out.
             has_stalled |= end.saturating_sub(self.now()) <= recovery * 3 / 4;
             if has_stalled {
-                for worker in self.core.done() {
-                    self.workers[worker.0].calls = None;
-                }
+                self.dismiss_workers_that_are_done();
             }
 
             // The stall has to be noticed well before the end, also if no event comes.
@@ -145,7 +158,26 @@ impl Interpreter {
         }
 
         self.drain(generator).await?;
+
+        // A call of the probe may wait for minutes, so a run that is stopped does not wait for it.
+        if !self.is_cut_short(stop) && self.core.begin_probe() {
+            self.progress.begin_probe();
+
+            while !self.is_cut_short(stop)
+                && let Some(end) = self.core.recovery_deadline()
+            {
+                self.dismiss_workers_that_are_done();
+                self.step(generator, end, stop).await?;
+            }
+        }
+
         Ok(self.core.end_recovery(generator))
+    }
+
+    fn dismiss_workers_that_are_done(&mut self) {
+        for worker in self.core.done() {
+            self.workers[worker.0].calls = None;
+        }
     }
 
     /// Returns true if the run was stopped, and stops it if a violation was detected.
@@ -256,9 +288,9 @@ impl Interpreter {
         // The invocations must be on disk before they are sent.
         self.core.history_mut().flush()?;
 
-        for (worker, invocation) in round.calls {
-            let calls = self.workers[worker.0].calls.as_ref().expect("only a worker that is done is dismissed");
-            if calls.send(invocation).await.is_err() {
+        for call in round.calls {
+            let calls = self.workers[call.worker.0].calls.as_ref().expect("only a worker that is done is dismissed");
+            if calls.send(call).await.is_err() {
                 self.check_workers()?;
             }
         }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::History;
 use grudge_checkers::paired::OperationPositions;
-use grudge_linux::simulation::{self, Request};
+use grudge_checkers::verdict::Verdict;
+use grudge_linux::simulation::{self, Handicaps, Request};
 use grudge_nodes::replica::NodeId;
 use grudge_testbed::cluster::client::Clients;
 use grudge_testbed::cluster::recorder::{self, LiveState};
@@ -17,7 +18,7 @@ use grudge_testbed::console::stop::{self, Stop, Stopper};
 use grudge_testbed::nemesis::{Backend, FaultScheduler, Nemesis, NemesisReport};
 use grudge_testbed::spec::require::Require;
 use grudge_testbed::store;
-use grudge_workloads::check::{Check, CheckRecord};
+use grudge_workloads::check::{Check, CheckRecord, overall};
 use grudge_workloads::client::Target;
 use grudge_workloads::workload::Workload;
 use tokio::sync::{mpsc, watch};
@@ -28,15 +29,13 @@ pub(crate) mod caveats;
 pub(crate) mod check_outcome;
 pub(crate) mod checks;
 pub(crate) mod core;
-mod countdown;
 pub(crate) mod disturbance;
 mod exchange_journal;
+mod failed_call;
 #[cfg(test)]
 pub(super) mod fake_register;
 mod fatal_lines;
 pub(crate) mod file_recorder;
-mod followers;
-mod held_locks;
 pub(crate) mod history_file;
 pub(crate) mod interpreter;
 pub(crate) mod log_signature;
@@ -45,11 +44,9 @@ pub(crate) mod monitor;
 pub(crate) mod outcome;
 pub(crate) mod progress;
 pub(crate) mod recovery;
-mod refusal;
 mod silenced;
 #[cfg(test)]
 mod slow_store;
-mod slowness;
 #[cfg(test)]
 mod tests;
 mod worker;
@@ -59,7 +56,7 @@ use caveats::Caveat;
 use checks::CheckOptions;
 use fatal_lines::LogWatch;
 use history_file::HistoryFile;
-use interpreter::{FailFast, Interpreter};
+use interpreter::{Callers, FailFast, Interpreter};
 use monitor::ViolationMonitor;
 use outcome::RunOutcome;
 use progress::ProgressLine;
@@ -148,8 +145,13 @@ impl RecordedRun {
             let mut of_nodes = Vec::from_iter(checks::replicas(&self.events));
             of_nodes.extend(assertions::judge(&self.folders));
 
-            let mut result = self.outcome.judge(history, self.checks, of_nodes, self.options)?;
-            result.judgements.extend(self.logs.and_then(|logs| logs.judge(&self.outcome)));
+            let handicaps = &self.options.handicaps;
+            let mut result = self.outcome.judge(history, self.checks, of_nodes, &self.options)?;
+            result.judgements.extend(self.logs.and_then(|logs| logs.judge(&self.outcome, handicaps)));
+
+            if let (Some(refusal), Verdict::Invalid { .. }) = (&handicaps.refusal, overall(&result.judgements)) {
+                Caveat::refused_call(refusal).add_to(&mut result.judgements);
+            }
             Ok(RunResult { longest_stall: self.longest_stall, ..result })
         })
         .await
@@ -164,9 +166,9 @@ impl Run {
     /// # Errors
     /// The harness failed; this says nothing about the system.
     pub async fn execute(self, cluster: Arc<dyn Backend>, stop: Stop) -> Result<RunResult> {
-        let recorded = self.record(&cluster, stop).await?;
+        let mut recorded = self.record(&cluster, stop).await?;
         if simulation::is_inside() {
-            simulation::tell(&Request::Finish)?;
+            recorded.options.handicaps = simulation::ask(&Request::Finish)?;
         }
         recorded.judge().await
     }
@@ -186,7 +188,17 @@ impl Run {
         let timeout = self.targets.iter().map(|target| target.timeout).max().unwrap_or_default();
         let Run { workload, recovery, require, concurrency: workers, history, events, folders, .. } = self;
         let any_of = self.roaming.then_some(self.targets.len());
-        let options = CheckOptions { faults, recovery, require, any_of, nodes, workers, timeout };
+        let options = CheckOptions {
+            faults,
+            recovery,
+            require,
+            any_of,
+            nodes,
+            workers,
+            timeout,
+            declarations: workload.declarations,
+            handicaps: Handicaps::default(),
+        };
 
         Ok(RecordedRun { checks: workload.checks, history, events, folders, outcome, logs, options, longest_stall })
     }
@@ -269,8 +281,13 @@ impl Run {
 
         let monitor = ViolationMonitor::new(&mut self.workload.checks, self.fail_fast);
         let fail_fast = FailFast { monitor, stopper: cutter };
-        let interpreter =
-            Interpreter::new(history_file, fail_fast, &self.targets, self.concurrency, &self.clients, inbox, progress);
+        let callers = Callers {
+            clients: &self.clients,
+            targets: &self.targets,
+            workers: self.concurrency,
+            declarations: self.workload.declarations.clone(),
+        };
+        let interpreter = Interpreter::new(history_file, fail_fast, callers, inbox, progress);
 
         let history = self.history.display().to_string();
         let lost = cluster.lost();
@@ -316,6 +333,7 @@ impl Run {
 
         let violation = interpreter.violation().cloned();
         let interrupted = stop.requested() && violation.is_none();
+        let answers = interpreter.answers().clone();
         interpreter.finish().await?;
 
         let crashes = cluster.crashes();
@@ -328,7 +346,7 @@ impl Run {
 
         // A recovery phase that was stopped early proves nothing.
         let recovery = recovery.filter(|_| !stop.requested());
-        Ok(RunOutcome { nemesis: report, crashes, recovery, interrupted, violation })
+        Ok(RunOutcome { nemesis: report, crashes, recovery, interrupted, violation, answers })
     }
 }
 

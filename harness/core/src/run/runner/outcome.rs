@@ -10,6 +10,7 @@ use grudge_testbed::nemesis::NemesisReport;
 use grudge_workloads::check::{Check, CheckRecord, check_paired};
 
 use super::RunResult;
+use super::caveats::AnswerTally;
 use super::checks::{self, CheckOptions};
 use super::monitor::DetectedViolation;
 use super::recovery::Recovery;
@@ -23,6 +24,8 @@ pub(crate) struct RunOutcome {
     pub(crate) interrupted: bool,
     /// The violation that ended the run early.
     pub(crate) violation: Option<DetectedViolation>,
+    /// The outcomes of its operations.
+    pub(crate) answers: AnswerTally,
 }
 
 impl RunOutcome {
@@ -36,7 +39,7 @@ impl RunOutcome {
         history: History,
         checks: Vec<Check>,
         of_nodes: Vec<CheckRecord>,
-        options: CheckOptions,
+        options: &CheckOptions,
     ) -> Result<RunResult> {
         let paired = PairedHistory::new(&history)?;
         let mut judgements = check_paired(checks, &paired);

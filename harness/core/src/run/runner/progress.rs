@@ -14,7 +14,8 @@ use tokio::sync::watch;
 pub(crate) struct ProgressLine {
     status: StatusLine,
     total: Duration,
-    is_recovering: bool,
+    /// The name of the phase, once the main one is over.
+    last_phase: Option<&'static str>,
     live: watch::Receiver<LiveState>,
     counts: Counts,
     /// The time of the last update.
@@ -30,7 +31,7 @@ impl ProgressLine {
         ProgressLine {
             status: StatusLine::new("running"),
             total,
-            is_recovering: false,
+            last_phase: None,
             live,
             counts: Counts::default(),
             shown_at: Duration::ZERO,
@@ -40,7 +41,11 @@ impl ProgressLine {
     }
 
     pub(crate) fn begin_recovery(&mut self) {
-        self.is_recovering = true;
+        self.last_phase = Some("recovery");
+    }
+
+    pub(crate) fn begin_probe(&mut self) {
+        self.last_phase = Some("recovery has stalled, trying single calls");
     }
 
     pub(crate) fn tick(&mut self, now: Duration) {
@@ -56,10 +61,10 @@ impl ProgressLine {
 
         // The rate is that since the last update, so that a stall shows at once.
         let rate = (self.counts.sum() - self.shown_operations) as f64 / (now - self.shown_at).as_secs_f64();
-        let phase = match self.total.checked_sub(now) {
-            _ if self.is_recovering => "recovery".to_owned(),
-            Some(left) => format!("{} s left", left.as_secs()),
-            None => "finishing".to_owned(),
+        let phase = match (self.last_phase, self.total.checked_sub(now)) {
+            (Some(name), _) => name.to_owned(),
+            (None, Some(left)) => format!("{} s left", left.as_secs()),
+            (None, None) => "finishing".to_owned(),
         };
         let mut parts = vec![phase, format!("{rate:.0}/s"), format!("{ok} ok {fail} fail {info} info")];
 

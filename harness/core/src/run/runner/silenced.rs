@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use grudge_checkers::history::{Operation, Outcome};
 use grudge_testbed::console::names::counted;
 use grudge_testbed::nemesis::FaultPeriod;
-use grudge_workloads::operation::LOCAL_OPERATIONS;
+use grudge_workloads::operation::Declarations;
 
 /// An acknowledged operation, its node, and its interval in nanoseconds.
 struct AcknowledgedCall<'a> {
+    f: &'a str,
     node: &'a str,
     invoked: u64,
     completed: u64,
@@ -21,12 +22,17 @@ struct AcknowledgedCall<'a> {
 /// Describes the first fault during which a node served operations although it could not.
 ///
 /// If clients may contact any of `any_of` nodes, only a fault of all of them rules operations out.
-pub(super) fn impossible(calls: &[Operation<'_>], faults: &[FaultPeriod], any_of: Option<usize>) -> Option<String> {
+pub(super) fn impossible(
+    calls: &[Operation<'_>],
+    faults: &[FaultPeriod],
+    any_of: Option<usize>,
+    declarations: &Declarations,
+) -> Option<String> {
     if faults.iter().all(|period| period.fault.silenced().is_none()) {
         return None;
     }
 
-    let acknowledged_calls = acknowledged_calls(calls);
+    let acknowledged_calls = acknowledged_calls(calls, declarations);
     faults.iter().find_map(|FaultPeriod { fault, from, until }| {
         let (nodes, state) = fault.silenced()?;
         if any_of.is_some_and(|all| nodes.len() < all) {
@@ -35,33 +41,38 @@ pub(super) fn impossible(calls: &[Operation<'_>], faults: &[FaultPeriod], any_of
 
         let from = from.as_nanos();
         let until = until.as_nanos();
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut served: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for call in &acknowledged_calls {
             // An operation that only overlaps the fault may have been served just before or after it.
             let inside = u128::from(call.invoked) > from && u128::from(call.completed) < until;
             if inside && nodes.contains(&call.node) {
-                *counts.entry(call.node).or_default() += 1;
+                served.entry(call.node).or_default().push(call.f);
             }
         }
 
-        let (node, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        let (node, names) = served.into_iter().max_by_key(|(_, names)| names.len())?;
         let seconds = |nanoseconds: u128| nanoseconds as f64 / 1e9;
         Some(format!(
             "{node} {state} from {:.1} to {:.1} s, but completed {} in that time, so something outside of the \
-             node serves its clients",
+             node serves its clients; if `{}` is an operation of your own that needs no server, declare it as `local`",
             seconds(from),
             seconds(until),
-            counted(count, "operation")
+            counted(names.len(), "operation"),
+            names[0]
         ))
     })
 }
 
 /// Returns all operations that a node has acknowledged.
-fn acknowledged_calls<'h>(calls: &[Operation<'h>]) -> Vec<AcknowledgedCall<'h>> {
-    let acknowledged =
-        calls.iter().filter(|call| call.outcome() == Outcome::Ok && !LOCAL_OPERATIONS.contains(&call.f()));
+fn acknowledged_calls<'h>(calls: &[Operation<'h>], declarations: &Declarations) -> Vec<AcknowledgedCall<'h>> {
+    let acknowledged = calls.iter().filter(|call| call.outcome() == Outcome::Ok && !declarations.is_local(call.f()));
     let placed = acknowledged.filter_map(|call| {
-        Some(AcknowledgedCall { node: call.node()?, invoked: call.invoke.time, completed: call.completion?.time })
+        Some(AcknowledgedCall {
+            f: call.f(),
+            node: call.node()?,
+            invoked: call.invoke.time,
+            completed: call.completion?.time,
+        })
     });
     placed.collect()
 }
@@ -74,6 +85,7 @@ mod tests {
     use grudge_testbed::fault::{
         Fault, KillFault, MemoryFault, PartitionFault, PartitionShape, PauseFault, PowerFault, Targets,
     };
+    use grudge_workloads::operation::Declaration;
     use serde_json::Value;
 
     use super::*;
@@ -94,7 +106,12 @@ mod tests {
     }
 
     fn impossible(history: &History, faults: &[FaultPeriod], any_of: Option<usize>) -> Option<String> {
-        super::impossible(&history.operations().expect("it pairs"), faults, any_of)
+        super::impossible(
+            &history.operations().expect("it pairs"),
+            faults,
+            any_of,
+            &[Declaration::reads("cached").local()].into_iter().collect(),
+        )
     }
 
     fn during(fault: Fault) -> Vec<FaultPeriod> {
@@ -140,6 +157,13 @@ mod tests {
         ] {
             assert_eq!(impossible(&history, &during(fault.clone()), None), None, "{fault}");
         }
+    }
+
+    #[test]
+    fn only_an_operation_that_is_declared_as_local_needs_no_node() {
+        let pause = during(Fault::Pause(PauseFault(nodes("n1"))));
+        let is_possible = |f| impossible(&calls(f, &Value::Null, &[(12, 13, Kind::Ok)]), &pause, None).is_none();
+        assert_eq!(["cached", "assign"].map(is_possible), [true, false]);
     }
 
     #[test]

@@ -7,11 +7,11 @@ use std::time::Duration;
 use grudge_testbed::cluster::client::slot::ClientState;
 use grudge_workloads::client::{Client, Connect, Target, transcript};
 use grudge_workloads::generator::Worker;
-use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::operation::{Invocation, Outcome, of_program};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::core::Completion;
+use super::core::{Assignment, Completion};
 
 /// A client that exceeds its own timeout is given up after this time. The outcome of its operation is unknown.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
@@ -19,21 +19,28 @@ const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// Performs operations until the interpreter closes the channel, then closes the client.
 pub(crate) async fn run_worker(
     worker: Worker,
-    target: Target,
+    mut target: Target,
     (connect, mut state): (Arc<dyn Connect>, watch::Receiver<ClientState>),
-    mut calls: mpsc::Receiver<Invocation>,
+    mut calls: mpsc::Receiver<Assignment>,
     completions: mpsc::UnboundedSender<Completion>,
 ) {
-    let limit = target.timeout + GRACE_PERIOD;
+    let time_to_close = target.timeout + GRACE_PERIOD;
     let mut client: Option<Box<dyn Client>> = None;
 
-    while let Some(invocation) = calls.recv().await {
-        let timer = ClientTimer { limit, state: &mut state };
+    while let Some(Assignment { invocation, new_timeout, .. }) = calls.recv().await {
+        if let Some(timeout) = new_timeout {
+            target.timeout = timeout;
+            client = None;
+        }
+
+        let timer = ClientTimer { limit: target.timeout + GRACE_PERIOD, state: &mut state };
         let called = transcript::record(call(&mut client, &target, &*connect, &invocation, timer));
         let (CallResult { outcome, reached }, exchanges) = called.await;
 
         let node = client.as_ref().and_then(|client| client.answered_by());
         let said = client.as_ref().and_then(|client| client.refused_with());
+        let error_kind = client.as_ref().and_then(|client| client.error_kind());
+        let has_connected = client.is_some();
 
         // After an unknown outcome the process may not be used again: the next operation belongs to a new one, with a
         // new client.
@@ -41,13 +48,14 @@ pub(crate) async fn run_worker(
             client = None;
         }
 
-        if completions.send(Completion { worker, outcome, reached, node, said, exchanges }).is_err() {
+        let completion = Completion { worker, outcome, error_kind, has_connected, reached, node, said, exchanges };
+        if completions.send(completion).is_err() {
             break;
         }
     }
 
     if let Some(mut client) = client
-        && timeout(limit, client.close()).await.is_err()
+        && timeout(time_to_close, client.close()).await.is_err()
     {
         tracing::debug!(worker = worker.0, node = target.node, "the client did not close in time");
     }
@@ -78,7 +86,9 @@ async fn call(
             Some(Ok(fresh)) => client.insert(fresh),
             // Nothing was sent, so nothing happened.
             Some(Err(token)) => return CallResult { outcome: Outcome::Fail { error: token }, reached: false },
-            None => return CallResult { outcome: Outcome::Fail { error: "client-stuck".to_owned() }, reached: false },
+            None => {
+                return CallResult { outcome: Outcome::Fail { error: of_program::STUCK.to_owned() }, reached: false };
+            }
         },
     };
 
@@ -90,7 +100,7 @@ async fn call(
         }
 
         // The request may have been sent, so it may still take effect.
-        None => CallResult { outcome: Outcome::Info { error: "client-stuck".to_owned() }, reached: true },
+        None => CallResult { outcome: Outcome::Info { error: of_program::STUCK.to_owned() }, reached: true },
     }
 }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::FutureExt;
 use grudge_checkers::history::Kind;
+use grudge_linux::simulation::Handicaps;
 use grudge_testbed::cluster::{Countdown, Crash, NodeEvent, NodeEventKind, Observation, ObservedRole};
 use grudge_testbed::fault::simulation::{NodeFaults, Outage};
 use grudge_testbed::nemesis::{
@@ -24,7 +25,7 @@ use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::lanes::LaneEvent;
 use grudge_workloads::check::Check;
 use grudge_workloads::generator::Generator;
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{Declarations, Invocation};
 use grudge_workloads::workload::{DEFAULT_RECOVERY, Workload};
 
 use super::inject::SimCluster;
@@ -34,7 +35,7 @@ use super::{Branch, SimulatedRun, Study};
 use crate::run::known;
 use crate::run::runner::RunResult;
 use crate::run::runner::checks::CheckOptions;
-use crate::run::runner::core::{RunnerCore, STEP, WIND_DOWN};
+use crate::run::runner::core::{Crew, RunnerCore, STEP, WIND_DOWN};
 use crate::run::runner::monitor::ViolationMonitor;
 use crate::run::runner::outcome::RunOutcome;
 use crate::run::runner::recovery::Recovery;
@@ -64,7 +65,7 @@ pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<Simula
     let Setup { world, mut workload, scheduler, leaders } = setup;
     known::unwatch(&mut workload.checks, &spec.known);
     let monitor = ViolationMonitor::new(&mut workload.checks, spec.fail_fast);
-    let mut run = SimRun::new(spec, world, scheduler, monitor, study.branch);
+    let mut run = SimRun::new(spec, world, scheduler, monitor, workload.declarations.clone(), study.branch);
 
     if study.audits_each_step {
         let world = &mut run.cluster.lock().world;
@@ -80,7 +81,7 @@ pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<Simula
 
     run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec.time_to_recover())?;
     let recovery = run.recovery_phase(&mut *workload.liveness, spec.time_to_recover())?;
-    run.judge(spec, recovery, workload.checks)
+    run.judge(spec, recovery, workload.checks, workload.declarations)
 }
 
 struct SimRun {
@@ -122,9 +123,13 @@ impl SimRun {
         world: Box<dyn World>,
         scheduler: FaultScheduler,
         monitor: ViolationMonitor,
+        declarations: Declarations,
         branch: Option<Branch>,
     ) -> SimRun {
-        let core = RunnerCore::new(MemoryHistory::default(), monitor, &world.names(), spec.concurrency);
+        let timeout = spec::to_std(spec.timeout);
+        let crew = Crew { nodes: world.names(), workers: spec.concurrency, timeout, declarations };
+        let core = RunnerCore::new(MemoryHistory::default(), monitor, crew);
+
         let time = world.now();
         let cluster = Arc::new(SimCluster::new(world, spec.seed));
 
@@ -263,6 +268,20 @@ impl SimRun {
         }
 
         self.core.begin_recovery(recovery);
+        self.run_until_recovery_deadline(generator)?;
+        if self.core.begin_probe() {
+            self.run_until_recovery_deadline(generator)?;
+        }
+
+        let ended = Some(self.core.end_recovery(generator)).filter(|_| self.core.violation().is_none());
+        if ended.as_ref().is_some_and(|ended| ended.unrecovered.is_empty()) {
+            self.cluster.lock().world.await_rest(self.time + recovery.max(DEFAULT_RECOVERY));
+        }
+        Ok(ended)
+    }
+
+    /// Runs the load or the probe of the recovery phase to its end.
+    fn run_until_recovery_deadline(&mut self, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         while let Some(end) = self.core.recovery_deadline() {
             let wake = self.dispatch(generator, end)?;
             if !self.core.finished() {
@@ -273,12 +292,7 @@ impl SimRun {
                 self.await_calls(end, generator)?;
             }
         }
-
-        let ended = Some(self.core.end_recovery(generator)).filter(|_| self.core.violation().is_none());
-        if ended.as_ref().is_some_and(|ended| ended.unrecovered.is_empty()) {
-            self.cluster.lock().world.await_rest(self.time + recovery.max(DEFAULT_RECOVERY));
-        }
-        Ok(ended)
+        Ok(())
     }
 
     /// Waits for pending operations.
@@ -292,8 +306,8 @@ impl SimRun {
     /// Hands out operations, and returns the latest time to ask again.
     fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Duration> {
         let round = self.core.dispatch(generator, end)?;
-        for (worker, invocation) in round.calls {
-            self.cluster.lock().world.invoke(worker, invocation);
+        for call in round.calls {
+            self.cluster.lock().world.invoke(call);
         }
 
         // An operation that needs no server has ended already, and its worker is free again.
@@ -499,7 +513,13 @@ impl SimRun {
     }
 
     /// Checks the history of the finished run.
-    fn judge(self, spec: &TestSpec, recovery: Option<Recovery>, checks: Vec<Check>) -> Result<SimulatedRun> {
+    fn judge(
+        self,
+        spec: &TestSpec,
+        recovery: Option<Recovery>,
+        checks: Vec<Check>,
+        declarations: Declarations,
+    ) -> Result<SimulatedRun> {
         let has_faults = !self.faults.scheduler.is_empty();
         let schedule = self.faults.scheduler.schedule().clone();
         let Inspection { judgements: of_nodes, violations, activity } = self.cluster.lock().world.inspect();
@@ -510,6 +530,7 @@ impl SimRun {
             recovery,
             interrupted: false,
             violation: self.core.violation().cloned(),
+            answers: self.core.answers().clone(),
         };
         let options = CheckOptions {
             faults: has_faults,
@@ -519,11 +540,13 @@ impl SimRun {
             nodes: spec.nodes,
             workers: spec.concurrency,
             timeout: spec::to_std(spec.timeout),
+            declarations,
+            handicaps: Handicaps::default(),
         };
 
         let history = self.core.into_history().into_history();
         let RunResult { history, positions, judgements, leader_changes, .. } =
-            outcome.judge(history, checks, of_nodes, options)?;
+            outcome.judge(history, checks, of_nodes, &options)?;
 
         Ok(SimulatedRun {
             leader_changes,

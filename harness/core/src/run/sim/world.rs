@@ -8,10 +8,8 @@ use grudge_testbed::cluster::{FailpointStop, NodeEvent, Observation};
 use grudge_testbed::fault::Standing;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults};
 use grudge_workloads::check::CheckRecord;
-use grudge_workloads::generator::Worker;
-use grudge_workloads::operation::Invocation;
 
-use crate::run::runner::core::Completion;
+use crate::run::runner::core::{Assignment, Completion};
 
 pub(super) const NO_BACKUPS: &str = "this system has no backups";
 
@@ -38,7 +36,7 @@ pub(super) trait World: Send {
     fn watch(&mut self, observations: &[&Observation]);
 
     /// Has the client of a free worker begin an operation.
-    fn invoke(&mut self, worker: Worker, invocation: Invocation);
+    fn invoke(&mut self, call: Assignment);
 
     /// Lets the clients handle their answers and timeouts. It is called after the events of that time were handled.
     fn serve_clients(&mut self);

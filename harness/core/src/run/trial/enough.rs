@@ -1,11 +1,13 @@
 //! Extends the main phase of a trial until it has shown enough, so that a slow system is tried as well as a fast one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, Kind};
 use grudge_workloads::generator::{Boxed, Generator, Next, Overtime, Worker};
-use grudge_workloads::operation::{Invocation, is_timeout};
+use grudge_workloads::operation::Invocation;
+
+use super::TIMEOUT;
 
 /// So many operations are enough if each kind among them has succeeded.
 const MIN_OPERATIONS: usize = 20;
@@ -18,6 +20,8 @@ pub(super) struct UntilEnough {
     planned: Duration,
     /// Present until it is lowered to the time that was needed.
     overtime: Option<Overtime>,
+    /// The time of each worker's last event.
+    last_events: BTreeMap<Option<Worker>, Duration>,
     completed: usize,
     tried: BTreeSet<String>,
     succeeded: BTreeSet<String>,
@@ -28,11 +32,19 @@ impl UntilEnough {
     pub(super) fn new(inner: Boxed<Invocation>, planned: Duration, overtime: Overtime) -> UntilEnough {
         overtime.set(MAX_OVERTIME);
         let overtime = Some(overtime);
-        UntilEnough { inner, planned, overtime, completed: 0, tried: BTreeSet::new(), succeeded: BTreeSet::new() }
+        UntilEnough {
+            inner,
+            planned,
+            overtime,
+            last_events: BTreeMap::new(),
+            completed: 0,
+            tried: BTreeSet::new(),
+            succeeded: BTreeSet::new(),
+        }
     }
 
     /// Counts a completion, and returns true if the trial has then shown enough.
-    fn count(&mut self, completion: &Event) -> bool {
+    fn count(&mut self, completion: &Event, lasted: Duration) -> bool {
         self.completed += 1;
         self.tried.insert(completion.f.clone());
         if completion.kind == Kind::Ok {
@@ -40,7 +52,7 @@ impl UntilEnough {
         }
 
         // Whoever tries a client that hangs should not have to wait for it again and again.
-        let has_hung = completion.error.as_deref().is_some_and(is_timeout);
+        let has_hung = completion.kind != Kind::Ok && lasted >= TIMEOUT / 2;
         let wanted = if self.tried == self.succeeded { MIN_OPERATIONS } else { MAX_OPERATIONS };
         has_hung || self.completed >= wanted
     }
@@ -52,8 +64,9 @@ impl Generator<Invocation> for UntilEnough {
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        let invoked = self.last_events.insert(worker, now).unwrap_or(now);
         if event.kind != Kind::Invoke
-            && self.count(event)
+            && self.count(event, now.saturating_sub(invoked))
             && let Some(overtime) = self.overtime.take()
         {
             overtime.set(now.saturating_sub(self.planned).min(MAX_OVERTIME));
@@ -97,6 +110,11 @@ mod tests {
 
     #[test]
     fn a_timeout_ends_the_overtime() {
-        assert_eq!(length(|_| ("read", Some("timeout"))), SECOND);
+        let overtime = Overtime::default();
+        let mut main = UntilEnough::new(Sequence::new([]).boxed(), SECOND, overtime.clone());
+
+        main.update(SECOND, Some(Worker(0)), &Event::empty());
+        main.update(SECOND + TIMEOUT, Some(Worker(0)), &Event { kind: Kind::Info, ..Event::empty() });
+        assert_eq!(overtime.get(), TIMEOUT);
     }
 }

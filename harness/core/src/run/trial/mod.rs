@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use grudge_checkers::history::History;
 use grudge_linux::sandbox::Network;
+use grudge_linux::simulation::Handicaps;
 use grudge_testbed::cluster::client::{ClientConfig, ClientPool, Clients};
 use grudge_testbed::cluster::recorder::LiveState;
 use grudge_testbed::console::exit::Failure;
@@ -28,11 +29,12 @@ use tokio::sync::{mpsc, watch};
 
 use self::enough::UntilEnough;
 use super::runner::check_outcome::CheckOutcome;
-use super::runner::checks::describe_workers;
 use super::runner::history_file::{self, HistoryFile};
-use super::runner::interpreter::{FailFast, Interpreter};
+use super::runner::interpreter::{Callers, FailFast, Interpreter};
 use super::runner::monitor::ViolationMonitor;
 use super::runner::progress::ProgressLine;
+use super::runner::recovery::doubt::{self, Circumstances};
+use super::runner::recovery::liveness::describe_workers;
 use super::{client_programs, session};
 
 /// Two workers are the fewest that can wait for each other.
@@ -165,12 +167,15 @@ impl ClientTrial {
         let fail_fast = FailFast { monitor: ViolationMonitor::new(&mut [], false), stopper: stop::pair().0 };
         let file = HistoryFile::create(&folder.history(), self.system().map(System::log_mask).unwrap_or_default())?;
 
-        let mut interpreter = Interpreter::new(file, fail_fast, &[target], WORKERS, &clients, rows, progress);
+        let declarations = workload.declarations;
+        let callers = Callers { clients: &clients, targets: &[target], workers: WORKERS, declarations };
+        let mut interpreter = Interpreter::new(file, fail_fast, callers, rows, progress);
+
         let mut main = UntilEnough::new(workload.main, TIME, workload.overtime.clone());
         interpreter.main_phase(&mut main, TIME + RECOVERY, &workload.overtime, &mut stop).await?;
 
         let recovery = RECOVERY + workload.overtime.get();
-        let unfinished = interpreter.recovery_phase(&mut *workload.liveness, recovery, &mut stop).await?.unrecovered;
+        let ended = interpreter.recovery_phase(&mut *workload.liveness, recovery, &mut stop).await?;
         interpreter.finish().await?;
 
         let history = history_file::read(&folder.history())?;
@@ -181,11 +186,18 @@ impl ClientTrial {
             client_programs::judge(&history, pool, &mask, &mut judgements);
         }
 
-        if !unfinished.is_empty() {
-            let reason =
-                format!("these workers did not complete their final operations: {}", describe_workers(&unfinished));
-            judgements.push(CheckOutcome::Inconclusive(reason).record(CheckId::Liveness));
-        }
+        // Without a fault, workers that do not finish are more likely to show a mistake of the client than of the server.
+        let unfinished = || {
+            let workers = describe_workers(&ended.unrecovered);
+            let reason = format!("these workers did not complete their final operations: {workers}");
+            (!ended.unrecovered.is_empty()).then_some(CheckOutcome::Inconclusive(reason))
+        };
+
+        let handicaps = &Handicaps::default();
+        let run = Circumstances { harness_failure: None, handicaps, workers: WORKERS, recovery, timeout: TIMEOUT };
+        let doubt = doubt::find(&history.events, &ended, run).filter(|_| !stop.requested()).or_else(unfinished);
+        judgements.extend(doubt.map(|doubt| doubt.record(CheckId::Liveness)));
+
         Ok(TrialResult { history, judgements, folder })
     }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use grudge_linux::mutex::lock;
 use grudge_linux::tasks::try_join_all;
@@ -11,7 +11,7 @@ use grudge_workloads::client::{Connect, Target};
 use grudge_workloads::planned::Planner;
 use tokio::sync::watch;
 
-use super::slot::{ClientConfig, ClientSlot, ClientState, Shared};
+use super::slot::{ClientConfig, ClientSlot, ClientState, ReportedViolation, Shared};
 
 /// The client processes of a run. Clones share them.
 #[derive(Clone)]
@@ -37,7 +37,13 @@ impl ClientPool {
     ) -> io::Result<ClientPool> {
         std::fs::create_dir_all(&config.logs)?;
 
-        let shared = Arc::new(Shared { config, planner, holders: Mutex::default(), failures: AtomicUsize::new(0) });
+        let shared = Arc::new(Shared {
+            config,
+            planner,
+            holders: Mutex::default(),
+            failures: AtomicUsize::new(0),
+            violation: OnceLock::new(),
+        });
         let slot = |worker| ClientSlot::new(worker, Arc::clone(&shared));
         Ok(ClientPool { slots: (0..workers).map(slot).collect(), shared })
     }
@@ -75,6 +81,11 @@ impl ClientPool {
     /// Returns how often a program has ended or broken the protocol, apart from the kills of faults.
     pub fn failures(&self) -> usize {
         self.shared.failures.load(Ordering::Relaxed)
+    }
+
+    /// Returns the first assertion of a program that has failed.
+    pub fn violation(&self) -> Option<&ReportedViolation> {
+        self.shared.violation.get()
     }
 
     /// Returns the file that has the standard error of a worker's processes.

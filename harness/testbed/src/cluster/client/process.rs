@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use grudge_linux::container::describe_exit;
 use grudge_linux::container::{self, Container, Launch, StartError};
 use grudge_linux::tasks;
-use grudge_workloads::operation::Outcome;
+use grudge_workloads::operation::{Outcome, of_program};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use procfs::ProcResult;
@@ -23,7 +23,6 @@ use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::watch;
 
-use super::defect;
 use super::wire::{ClientAnswer, ClientRequest, encode, read_message};
 
 /// A client's process with all its descendants, as faults see it.
@@ -69,9 +68,9 @@ pub(super) enum PipeError {
 impl PipeError {
     pub(super) fn token(&self) -> &'static str {
         match self {
-            PipeError::AlreadyEnded => defect::GONE,
-            PipeError::Died => defect::DIED,
-            PipeError::Invalid(_) => defect::GARBAGE,
+            PipeError::AlreadyEnded => of_program::GONE,
+            PipeError::Died => of_program::DIED,
+            PipeError::Invalid(_) => of_program::GARBAGE,
         }
     }
 

@@ -6,20 +6,20 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use grudge_linux::mutex::lock;
+use grudge_workloads::check::FailedAssertion;
 use grudge_workloads::client::{Client, Connect, Role, Target, transcript};
 use grudge_workloads::generator::Worker;
 use grudge_workloads::holders::Holders;
-use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::operation::{ErrorKind, Invocation, Outcome, of_program};
 use grudge_workloads::planned::Planner;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::defect;
 use super::process::{ClientPipe, ClientProcess, PipeError};
 use super::wire::{ClientAnswer, ClientRequest, ClientResponse, StartRequest};
 
@@ -56,6 +56,17 @@ pub(super) struct Shared {
     pub(super) holders: Mutex<Holders>,
     /// The number of times that a program has failed by itself.
     pub(super) failures: AtomicUsize,
+    /// The first assertion of a program that has failed.
+    pub(super) violation: OnceLock<ReportedViolation>,
+}
+
+/// An assertion that has failed in a client program.
+#[derive(Clone, Debug)]
+pub struct ReportedViolation {
+    /// The worker whose program has reported it.
+    pub worker: usize,
+    /// What the program has said.
+    pub assertion: FailedAssertion,
 }
 
 /// The state in which faults keep the client of a slot.
@@ -96,6 +107,8 @@ struct SlotSession {
     over: bool,
     /// The node that the last answer has named.
     answered_by: Option<String>,
+    /// The kind of error that it has named.
+    error_kind: Option<ErrorKind>,
 }
 
 impl ClientSlot {
@@ -160,15 +173,20 @@ impl ClientSlot {
         Ok(process)
     }
 
-    /// Takes the pipes to the current process, or starts a new one if that has ended.
+    /// Takes the pipes to the current process, or starts a new one if that has ended or has another timeout.
     async fn acquire_pipe(&self, target: &Target) -> Result<ClientPipe, String> {
-        *lock(&self.0.target) = Some(target.clone());
+        let earlier = lock(&self.0.target).replace(target.clone());
         let idle = lock(&self.0.pipe).take();
+
         if let Some(pipe) = idle {
-            if pipe.process.ended().is_none() {
+            if pipe.process.ended().is_some() {
+                self.report(&pipe.process, &PipeError::AlreadyEnded);
+            } else if earlier.is_none_or(|earlier| earlier.timeout == target.timeout) {
                 return Ok(pipe);
+            } else {
+                // A program learns its timeout only at its start, so another timeout needs another process.
+                pipe.process.explain_end();
             }
-            self.report(&pipe.process, &PipeError::AlreadyEnded);
         }
 
         // The state is read under the lock that `set_state` holds, so a client that was just killed stays dead until
@@ -202,7 +220,7 @@ impl ClientSlot {
         let log = self.0.shared.config.log(self.0.worker);
         let pipe = ClientPipe::spawn(command, environment, &log, *in_containers).map_err(|error: io::Error| {
             tracing::warn!("cannot start client {} (`{}`): {error}", self.0.worker, command.join(" "));
-            "client-missing".to_owned()
+            of_program::MISSING.to_owned()
         })?;
 
         *process = Some(Arc::clone(&pipe.process));
@@ -250,6 +268,7 @@ impl Connect for ClientSlot {
                 target: target.clone(),
                 over: false,
                 answered_by: None,
+                error_kind: None,
             })),
 
             // The requests that open a session are of interest only if they fail.
@@ -288,8 +307,13 @@ impl SlotSession {
     async fn ask(&mut self, request: &ClientRequest) -> Result<ClientAnswer, PipeError> {
         // A process that has replaced this one does not know this session.
         let mut pipe = lock(&self.slot.0.pipe).take_if(|pipe| self.owns(pipe)).ok_or(PipeError::AlreadyEnded)?;
-        let answer = pipe.ask(request).await?;
+        let mut answer = pipe.ask(request).await?;
         self.slot.release_pipe(pipe);
+
+        if let Some(assertion) = answer.violation.take() {
+            let worker = self.slot.0.worker;
+            self.slot.0.shared.violation.get_or_init(|| ReportedViolation { worker, assertion });
+        }
         Ok(answer)
     }
 }
@@ -301,10 +325,13 @@ impl Client for SlotSession {
         self.update_holders(|holders, worker| holders.called(worker, invocation));
 
         self.answered_by = None;
+        self.error_kind = None;
+
         let (outcome, over) = match self.ask(&ClientRequest::Invoke { f: f.to_owned(), key, value }).await {
             Ok(answer) => {
                 transcript::extend(answer.exchanges);
                 self.answered_by = answer.node.map(|node| self.name_of(node));
+                self.error_kind = answer.error_kind;
 
                 let planner = &self.slot.0.shared.planner;
                 if let (Some(planner), ClientResponse::Fail { over: false, .. }) = (planner, &answer.response) {
@@ -323,7 +350,7 @@ impl Client for SlotSession {
             }
         };
 
-        if matches!(&outcome, Outcome::Info { error } if error == defect::EXCEPTION) {
+        if matches!(&outcome, Outcome::Info { error } if error == of_program::EXCEPTION) {
             self.slot.count_failure(format_args!("it has met an error that it does not know in `{f}`"));
         }
 
@@ -338,6 +365,10 @@ impl Client for SlotSession {
 
     fn answered_by(&self) -> Option<String> {
         self.answered_by.clone()
+    }
+
+    fn error_kind(&self) -> Option<ErrorKind> {
+        self.error_kind
     }
 
     async fn close(&mut self) {

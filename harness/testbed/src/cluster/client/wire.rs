@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_workloads::check::FailedAssertion;
 use grudge_workloads::client::{Access, ClientOptions, Exchange, Peer, Target};
-use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::operation::{ErrorKind, Invocation, Outcome};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
@@ -109,6 +111,17 @@ pub(crate) struct ClientAnswer {
     /// What the program has sent to the system for this request, and what came back.
     #[serde(default, deserialize_with = "exchanges", skip_serializing_if = "Vec::is_empty")]
     pub exchanges: Vec<Exchange>,
+    /// The kind of the error, if the program names it.
+    #[serde(default, rename = "error-kind", deserialize_with = "if_it_fits", skip_serializing_if = "Option::is_none")]
+    pub error_kind: Option<ErrorKind>,
+    /// Set if the program has found an answer of the system wrong.
+    #[serde(default, deserialize_with = "if_it_fits", skip_serializing_if = "Option::is_none")]
+    pub violation: Option<FailedAssertion>,
+}
+
+/// Reads an optional field. A program may use its key for something of its own, so another form counts as absent.
+fn if_it_fits<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<Option<T>, D::Error> {
+    Ok(T::deserialize(Value::deserialize(deserializer)?).ok())
 }
 
 /// Reads `honours`. A program may use that key for something of its own, so another form counts as absent.
@@ -136,7 +149,7 @@ fn as_text(value: &Value) -> String {
 
 impl From<ClientResponse> for ClientAnswer {
     fn from(response: ClientResponse) -> ClientAnswer {
-        ClientAnswer { response, node: None, honours: None, exchanges: Vec::new() }
+        ClientAnswer { response, node: None, honours: None, exchanges: Vec::new(), error_kind: None, violation: None }
     }
 }
 
@@ -232,7 +245,8 @@ mod tests {
 
     #[test]
     fn optional_fields_of_another_form_do_not_lose_the_answer() {
-        let foreign: ClientAnswer = read(&json!({ "type": "ok", "honours": "all", "exchanges": 2 }));
+        let foreign: ClientAnswer =
+            read(&json!({ "type": "ok", "honours": "all", "exchanges": 2, "error-kind": "odd", "violation": false }));
         assert_eq!(foreign, ClientAnswer::from(ClientResponse::DONE));
 
         let exchanges = json!([{ "request": { "f": "read" }, "answer": 200 }, "GET /0"]);

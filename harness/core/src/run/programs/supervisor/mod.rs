@@ -175,10 +175,7 @@ fn summary(record: &Record) -> WorldRecord {
         processors: record.processors,
         traps_cpuid: record.traps_cpuid,
         refusal: record.refusal.as_ref().map(ToString::to_string),
-        slowdown: record
-            .slowdown
-            .as_ref()
-            .map(|place| format!("the simulation has slowed down {place}, as it hardly waited")),
+        slowdown: record.slowdown_sentence(),
         ..WorldRecord::default()
     }
 }

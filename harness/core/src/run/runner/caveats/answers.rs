@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use grudge_checkers::history::{Event, Kind, Process};
+use grudge_checkers::history::{Event, Kind};
 use grudge_testbed::console::names::{counted, shortened};
-use grudge_testbed::spec::require::{self, Require};
-use grudge_workloads::operation::is_timeout;
+use grudge_testbed::spec::require::Require;
+use grudge_workloads::operation::ErrorKind;
 
 use super::Caveat;
 use crate::run::runner::disturbance::Disturbance;
@@ -23,12 +23,8 @@ const HOPELESS_RATIO: u64 = 50;
 const MAX_ERRORS: usize = 100;
 const MAX_ERROR_LENGTH: usize = 80;
 
-/// Returns true if an error says that the server has answered, and that the client could not read the answer.
-pub(crate) fn is_unreadable(error: &str) -> bool {
-    ["strange-value", "bad-reply"].iter().any(|token| error.starts_with(token))
-}
-
 /// The outcomes of a run until now.
+#[derive(Clone)]
 pub(crate) struct AnswerTally {
     /// The number of updates that have ended, and of those among them that have succeeded or are indeterminate.
     updates: u64,
@@ -36,6 +32,8 @@ pub(crate) struct AnswerTally {
     unknown: u64,
     /// The number of indeterminate updates with each error.
     errors: BTreeMap<String, u64>,
+    /// The number of those that have timed out.
+    timeouts: u64,
     unreadable: u64,
     first_unreadable: Option<Event>,
     /// Set if a read had an unreadable answer that no fault explains.
@@ -51,6 +49,7 @@ impl AnswerTally {
             succeeded: 0,
             unknown: 0,
             errors: BTreeMap::new(),
+            timeouts: 0,
             unreadable: 0,
             first_unreadable: None,
             has_hidden_read: false,
@@ -59,22 +58,13 @@ impl AnswerTally {
         }
     }
 
-    /// Returns the caveats of a whole history.
-    pub(crate) fn caveats(events: &[Event], workers: usize, require: Require) -> impl Iterator<Item = Caveat> + use<> {
-        let mut tally = AnswerTally::new(workers);
-        for event in events {
-            tally.count(event);
-        }
-        tally.unreadable_answers().into_iter().chain(tally.unknown_outcomes(MIN_UNKNOWN, require))
+    /// Returns the caveats of a run that is over.
+    pub(crate) fn caveats(&self, require: Require) -> impl Iterator<Item = Caveat> + use<> {
+        self.unreadable_answers().into_iter().chain(self.unknown_outcomes(MIN_UNKNOWN, require))
     }
 
-    /// Counts an event of a running test, and announces each caveat once.
-    pub(crate) fn watch(&mut self, event: &Event) {
-        self.count(event);
-        if event.error.is_none() || event.process == Process::Nemesis {
-            return;
-        }
-
+    /// Announces the caveats of a running test, each only once.
+    pub(crate) fn announce(&mut self) {
         let mut new = Vec::new();
         if !self.announced.contains(UNREADABLE_ANSWERS) {
             new.extend(self.unreadable_answers());
@@ -89,28 +79,36 @@ impl AnswerTally {
         }
     }
 
-    fn count(&mut self, event: &Event) {
+    /// Takes an event of the nemesis.
+    pub(crate) fn count_fault(&mut self, event: &Event) {
         self.disturbance.follow(event);
-        if event.process == Process::Nemesis {
-            return;
-        }
+    }
 
-        let error = event.error.as_deref().unwrap_or_default();
-        if is_unreadable(error) {
+    /// Takes the completion of an operation, with the kind of its error unless it has succeeded.
+    pub(crate) fn count(&mut self, event: &Event, kind: Option<ErrorKind>, is_update: bool) {
+        self.disturbance.follow(event);
+
+        if kind == Some(ErrorKind::Unreadable) {
             self.unreadable += 1;
             self.first_unreadable.get_or_insert_with(|| event.clone());
 
             // An update with such an answer is indeterminate, which every checker allows for. A read is left out.
-            let is_left_out = event.kind == Kind::Fail || !require::is_update(&event.f);
+            let is_left_out = event.kind == Kind::Fail || !is_update;
             self.has_hidden_read |= is_left_out && self.disturbance.undisturbed_worker(event).is_some();
         }
 
-        if event.kind != Kind::Invoke && require::is_update(&event.f) {
-            self.updates += 1;
-            self.succeeded += u64::from(event.kind == Kind::Ok);
-            self.unknown += u64::from(event.kind == Kind::Info);
-            if event.kind == Kind::Info && (self.errors.len() < MAX_ERRORS || self.errors.contains_key(error)) {
-                *self.errors.entry(error.to_owned()).or_default() += 1;
+        if !is_update {
+            return;
+        }
+
+        self.updates += 1;
+        self.succeeded += u64::from(event.kind == Kind::Ok);
+
+        if let (Kind::Info, Some(error)) = (event.kind, &event.error) {
+            self.unknown += 1;
+            self.timeouts += u64::from(kind == Some(ErrorKind::Timeout));
+            if self.errors.len() < MAX_ERRORS || self.errors.contains_key(error) {
+                *self.errors.entry(error.clone()).or_default() += 1;
             }
         }
     }
@@ -135,7 +133,7 @@ impl AnswerTally {
         }
 
         let (error, _) = self.errors.iter().max_by_key(|(_, count)| **count)?;
-        let advice = match is_timeout(error) {
+        let advice = match self.timeouts > unknown / 2 {
             true => "shorter faults, a longer --timeout or a lower --concurrency may help",
             false => {
                 "if that error means that nothing was changed, let the client report a failure (in [http]: `failed` or \
@@ -159,6 +157,8 @@ impl AnswerTally {
 
 #[cfg(test)]
 mod tests {
+    use grudge_checkers::history::Process;
+
     use super::*;
 
     fn events(count: usize, kind: Kind, f: &str, error: Option<&str>) -> Vec<Event> {
@@ -167,7 +167,19 @@ mod tests {
     }
 
     fn caveat(parts: &[Vec<Event>]) -> Option<Caveat> {
-        AnswerTally::caveats(&parts.concat(), 1, Require::default()).next()
+        tally(parts).caveats(Require::default()).next()
+    }
+
+    fn tally(parts: &[Vec<Event>]) -> AnswerTally {
+        let mut tally = AnswerTally::new(1);
+        for event in parts.iter().flatten() {
+            let kind_of = |error| if error == "bad-reply" { ErrorKind::Unreadable } else { ErrorKind::Refused };
+            match event.process {
+                Process::Nemesis => tally.count_fault(event),
+                Process::Client(_) => tally.count(event, event.error.as_deref().map(kind_of), event.f == "write"),
+            }
+        }
+        tally
     }
 
     #[test]
@@ -191,7 +203,7 @@ mod tests {
     #[test]
     fn a_higher_requirement_does_not_count_updates_alone() {
         let writes = [events(100, Kind::Ok, "write", None), events(300, Kind::Info, "write", Some("timeout"))];
-        let mut caveats = AnswerTally::caveats(&writes.concat(), 1, Require { ok: 150, ..Require::default() });
+        let mut caveats = tally(&writes).caveats(Require { ok: 150, ..Require::default() });
         assert_eq!(caveats.next().map(|caveat| caveat.leaves_too_little), Some(false));
     }
 

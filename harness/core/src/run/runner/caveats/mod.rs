@@ -8,19 +8,16 @@ mod answers;
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_workloads::check::CheckRecord;
-
-pub(super) use self::answers::AnswerTally;
-pub(crate) use self::answers::is_unreadable;
 use grudge_testbed::fault::{FaultKind, Preparation};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::System;
+use grudge_workloads::check::CheckRecord;
+pub(crate) use grudge_workloads::check::Warning;
 
+pub(crate) use self::answers::AnswerTally;
 use super::check_outcome::CheckOutcome;
 
-/// The beginning of a note that is a caveat.
-const WARNING: &str = "warning: ";
 /// The topic of a run in which no node has replaced a leader that was out.
 pub(crate) const NO_FAILOVER: &str = "no failover";
 
@@ -29,6 +26,8 @@ pub(crate) const NO_FAILOVER: &str = "no failover";
 pub(crate) struct Caveat {
     /// A few words that are the same in every run, without a colon.
     topic: &'static str,
+    /// The option of the test that it is about, if there is one.
+    option: Option<&'static str>,
     /// What was seen, and what to do.
     sentence: String,
     /// Set if what is left is too little for the verdict `valid`.
@@ -38,12 +37,24 @@ pub(crate) struct Caveat {
 impl Caveat {
     /// Creates one that does not change the verdict.
     pub(crate) fn warning(topic: &'static str, sentence: String) -> Caveat {
-        Caveat { topic, sentence, leaves_too_little: false }
+        Caveat { topic, option: None, sentence, leaves_too_little: false }
     }
 
     /// Creates one that makes the verdict `unknown`, unless a violation was found.
     pub(crate) fn too_little(topic: &'static str, sentence: String) -> Caveat {
-        Caveat { topic, sentence, leaves_too_little: true }
+        Caveat { topic, option: None, sentence, leaves_too_little: true }
+    }
+
+    /// Says which option of the test it is about.
+    pub(crate) fn about(self, option: &'static str) -> Caveat {
+        Caveat { option: Some(option), ..self }
+    }
+
+    /// Creates the one for a simulation that has refused a call. A wrong answer stays a violation after that, since a
+    /// failed call is no reason for one.
+    pub(crate) fn refused_call(refusal: &str) -> Caveat {
+        let sentence = format!("{refusal}, so the program has not worked as on Linux; try `grudge replay --real`");
+        Caveat::warning("refused call", sentence)
     }
 
     /// Creates the one for a leader that was out for so long at most, and was never replaced. It is only a warning:
@@ -95,27 +106,13 @@ impl Caveat {
         let text = format!("{}: {}", self.topic, self.sentence);
         if self.leaves_too_little && record.verdict == Verdict::Valid {
             let notes = std::mem::take(&mut record.notes);
-            *record = CheckRecord { notes, ..CheckOutcome::TooLittle(text).record(CheckId::Completeness) };
+            let warnings = std::mem::take(&mut record.warnings);
+            *record = CheckRecord { notes, warnings, ..CheckOutcome::TooLittle(text).record(CheckId::Completeness) };
         } else {
-            record.notes.push(format!("{WARNING}{text}"));
+            let option = self.option.map(str::to_owned);
+            record.notes.push(format!("warning: {text}"));
+            record.warnings.push(Warning { topic: self.topic.to_owned(), option, sentence: self.sentence });
         }
-    }
-}
-
-/// A caveat that has not decided the verdict, as the results of a run have it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Warning {
-    pub(crate) topic: String,
-    pub(crate) sentence: String,
-}
-
-impl Warning {
-    /// Returns those of a run.
-    pub(crate) fn all(judgements: &[CheckRecord]) -> Vec<Warning> {
-        let notes =
-            judgements.iter().filter(|record| CheckId::Completeness.made(record)).flat_map(|record| &record.notes);
-        let parts = notes.filter_map(|note| note.strip_prefix(WARNING)?.split_once(": "));
-        parts.map(|(topic, sentence)| Warning { topic: topic.to_owned(), sentence: sentence.to_owned() }).collect()
     }
 }
 
@@ -134,7 +131,7 @@ mod tests {
         Caveat::too_little("no reads", "all have failed".to_owned()).add_to(&mut judgements);
         assert_eq!(overall(&judgements).reason(), Some("no reads: all have failed"));
 
-        let warning = Warning { topic: "few keys".to_owned(), sentence: "use more: --keys".to_owned() };
+        let warning = Warning { topic: "few keys".to_owned(), option: None, sentence: "use more: --keys".to_owned() };
         assert_eq!(Warning::all(&judgements), [warning]);
     }
 }

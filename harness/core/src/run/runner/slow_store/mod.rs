@@ -17,6 +17,9 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
+/// The time between two looks of a node for a client that waits.
+const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
+
 /// What stays wrong with the store after its first fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Damage {
@@ -26,6 +29,12 @@ enum Damage {
     WritesHang,
     WritesAreRefused,
     AllHangs,
+    /// It has lost its sets.
+    Forgets,
+    /// Each call takes this many seconds.
+    SlowedTo(u64),
+    /// All calls are refused, with these words. `{}` stands for a number that falls each second.
+    RefusesWith(&'static str),
     /// All calls hang, once a hundred have been answered, and without any fault.
     Deadlock,
 }
@@ -42,7 +51,7 @@ enum Service {
     SlowerWithSize,
     /// One call after the other, and each of the first hundred takes only a millisecond.
     FastAtFirst,
-    /// Only the first client that has connected to a node.
+    /// Only one client of each node, for as long as that is connected.
     OneConnection,
 }
 
@@ -51,6 +60,7 @@ struct SlowStore {
     latency: Duration,
     service: Service,
     damage: Option<Damage>,
+    start: Instant,
     state: Arc<Mutex<StoreState>>,
 }
 
@@ -59,7 +69,7 @@ struct StoreState {
     fault: Option<FaultKind>,
     was_hit: bool,
     answered: usize,
-    /// The nodes to which a client has connected.
+    /// The nodes at which a client is served.
     connected: BTreeSet<String>,
     busy_until: Option<Instant>,
     registers: BTreeMap<String, Value>,
@@ -76,7 +86,7 @@ enum Fate {
 
 impl SlowStore {
     fn new(latency: Duration, service: Service, damage: Option<Damage>) -> SlowStore {
-        SlowStore { latency, service, damage, state: Arc::default() }
+        SlowStore { latency, service, damage, start: Instant::now(), state: Arc::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, StoreState> {
@@ -134,10 +144,33 @@ struct SlowClient {
     store: SlowStore,
     has_sets: bool,
     target: Target,
-    is_first: bool,
+    /// Set if it has the only connection of its node.
+    is_accepted: bool,
+}
+
+impl Drop for SlowClient {
+    fn drop(&mut self) {
+        if self.is_accepted {
+            self.store.state().connected.remove(&self.target.node);
+        }
+    }
 }
 
 impl SlowClient {
+    /// Waits until its node serves it, and returns false if that takes longer than its timeout.
+    async fn is_accepted_in_time(&mut self) -> bool {
+        let deadline = Instant::now() + self.target.timeout;
+        while self.store.service == Service::OneConnection && !self.is_accepted {
+            if Instant::now() >= deadline {
+                return false;
+            }
+
+            sleep(ACCEPT_INTERVAL).await;
+            self.is_accepted = self.store.state().connected.insert(self.target.node.clone());
+        }
+        true
+    }
+
     fn fate(&self, call: &Invocation) -> Fate {
         let mut state = self.store.state();
         let is_write = !call.f.starts_with("read");
@@ -146,13 +179,13 @@ impl SlowClient {
         match self.store.damage.filter(|_| state.was_hit) {
             _ if state.fault == Some(FaultKind::Kill) => return Fate::Refused,
             _ if self.store.damage == Some(Damage::Deadlock) && state.answered >= 100 => return Fate::Hangs,
-            _ if self.store.service == Service::OneConnection && !self.is_first => return Fate::Hangs,
             Some(Damage::SecondNodeRefuses) if is_second_node => return Fate::Refused,
             Some(Damage::WritesAreRefused) if is_write => return Fate::Refused,
             Some(Damage::SecondNodeHangs) if is_second_node => return Fate::Hangs,
             Some(Damage::OneKeyHangs) if call.key.as_deref() == Some("0") => return Fate::Hangs,
             Some(Damage::WritesHang) if is_write => return Fate::Hangs,
             Some(Damage::AllHangs) => return Fate::Hangs,
+            Some(Damage::RefusesWith(_)) => return Fate::Refused,
             _ => {}
         }
 
@@ -164,7 +197,11 @@ impl SlowClient {
             _ => 1,
         };
         let is_fast = self.store.service == Service::FastAtFirst && state.answered < 100;
-        let latency = if is_fast { Duration::from_millis(1) } else { self.store.latency };
+        let latency = match self.store.damage {
+            Some(Damage::SlowedTo(seconds)) if state.was_hit => Duration::from_secs(seconds),
+            _ if is_fast => Duration::from_millis(1),
+            _ => self.store.latency,
+        };
 
         let done = queued_until.into_iter().fold(Instant::now(), Instant::max) + latency * steps as u32;
         state.busy_until = Some(done);
@@ -175,6 +212,10 @@ impl SlowClient {
 #[async_trait]
 impl Client for SlowClient {
     async fn invoke(&mut self, call: &Invocation) -> Outcome {
+        if !self.is_accepted_in_time().await {
+            return Outcome::fail("timeout");
+        }
+
         match self.fate(call) {
             Fate::AnsweredAt(time) if time < Instant::now() + self.target.timeout => {
                 sleep_until(time).await;
@@ -182,8 +223,10 @@ impl Client for SlowClient {
             }
             Fate::Refused => {
                 sleep(Duration::from_millis(200)).await;
+
                 // The name of an error does not make it a timeout.
-                Outcome::fail("lock-timeout")
+                let Some(Damage::RefusesWith(words)) = self.store.damage else { return Outcome::fail("lock-timeout") };
+                Outcome::fail(words.replace("{}", &(3600 - self.store.start.elapsed().as_secs()).to_string()))
             }
             Fate::AnsweredAt(_) | Fate::Hangs => {
                 sleep(self.target.timeout).await;
@@ -202,12 +245,11 @@ impl Client for SlowClient {
 #[async_trait]
 impl Connect for SlowClients {
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
-        let is_first = self.store.state().connected.insert(target.node.clone());
         Ok(Box::new(SlowClient {
             store: self.store.clone(),
             has_sets: self.has_sets,
             target: target.clone(),
-            is_first,
+            is_accepted: false,
         }))
     }
 
@@ -222,6 +264,7 @@ impl Backend for SlowStore {
         let mut state = self.state();
         state.fault = Some(fault.kind());
         state.was_hit = true;
+        state.lists.retain(|_, _| self.damage != Some(Damage::Forgets));
         state.busy_until.take_if(|_| fault.kind() == FaultKind::Kill);
         Ok(InjectedFault { id: 1, fault: fault.clone(), receipt: receipt() })
     }

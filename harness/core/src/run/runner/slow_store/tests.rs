@@ -11,6 +11,7 @@ use grudge_testbed::cluster::client::Clients;
 use grudge_testbed::console::stop;
 use grudge_testbed::nemesis::{FaultScheduler, Step};
 use grudge_testbed::spec::require::Require;
+use grudge_workloads::check::Doubt;
 use grudge_workloads::client::{Connect, Target};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
@@ -100,6 +101,10 @@ fn verdict<'r>(ran: &'r RunResult, check: &str) -> &'r Verdict {
     &ran.judgements.iter().find(|record| record.checker == check).expect(check).verdict
 }
 
+fn doubt(ran: &RunResult) -> Option<Doubt> {
+    ran.judgements.iter().find_map(|record| record.doubt)
+}
+
 fn length(ran: &RunResult) -> Duration {
     Duration::from_nanos(ran.history.events.last().expect("something has happened").time)
 }
@@ -156,7 +161,7 @@ async fn a_store_that_stays_damaged_is_invalid_however_slow_it_is() {
             let ran = case.run().await;
             let liveness = verdict(&ran, "liveness");
             assert!(matches!(liveness, Verdict::Invalid { .. }), "{case:?}, seed {SEED}: {liveness}");
-            assert!(length(&ran) < TIME + 2 * DEFAULT_RECOVERY, "{case:?}, seed {SEED}");
+            assert!(length(&ran) < TIME + 4 * DEFAULT_RECOVERY, "{case:?}, seed {SEED}: {:?}", length(&ran));
         }
     }
 }
@@ -177,18 +182,86 @@ async fn the_rate_of_the_clients_does_not_excuse_a_deadlock() {
 #[tokio::test(start_paused = true)]
 async fn timeouts_that_a_correct_store_can_cause_are_explained() {
     let table = [
-        (Case { millis: 2000, ..USUAL }, "slower than --timeout"),
-        (Case { millis: 1900, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL }, "usually takes 1.9 s"),
-        (Case { service: Service::OneCallAtATime, workers: 50, ..USUAL }, "may still be busy"),
-        (Case { service: Service::FastAtFirst, workers: 50, ..USUAL }, "may still be busy"),
-        (Case { service: Service::OneConnection, millis: 1, ..USUAL }, "only a few connections"),
+        (Case { millis: 2000, ..USUAL }, Doubt::Slow),
+        (Case { millis: 1, damage: Some(Damage::SlowedTo(20)), steps: KILL, ..USUAL }, Doubt::Slow),
+        (
+            Case {
+                service: Service::OneConnection,
+                millis: 1,
+                damage: Some(Damage::SlowedTo(3)),
+                steps: KILL,
+                ..USUAL
+            },
+            Doubt::Slow,
+        ),
+        (Case { service: Service::OneCallAtATime, workers: 200, ..USUAL }, Doubt::Busy),
+        (Case { service: Service::FastAtFirst, workers: 200, ..USUAL }, Doubt::Busy),
     ];
 
-    for (case, words) in table {
+    for (case, expected) in table {
         let ran = case.run().await;
-        let liveness = verdict(&ran, "liveness");
-        assert!(matches!(liveness, Verdict::Unknown { reason } if reason.contains(words)), "{case:?}: {liveness}");
+        assert_eq!(doubt(&ran), Some(expected), "{case:?}, seed {SEED}: {}", verdict(&ran, "liveness"));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_probe_waits_until_a_server_has_worked_off_the_calls_that_were_given_up() {
+    let ran = Case { service: Service::OneCallAtATime, workers: 30, ..USUAL }.run().await;
+    assert_eq!(doubt(&ran), Some(Doubt::Slow), "seed {SEED}: {}", verdict(&ran, "liveness"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_hangs_is_found_although_calls_take_nearly_their_timeout() {
+    let ran = Case { millis: 1900, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL }.run().await;
+    assert!(matches!(verdict(&ran, "liveness"), Verdict::Invalid { .. }), "seed {SEED}: {:?}", ran.judgements);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_with_one_connection_for_each_node_recovers() {
+    let ran = Case { service: Service::OneConnection, millis: 1, ..USUAL }.run().await;
+    assert_eq!(*verdict(&ran, "liveness"), Verdict::Valid, "seed {SEED}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_store_is_invalid_in_any_words() {
+    let errors = [
+        "store is corrupt",
+        "store is corrupt; your token expires in {} s",
+        "retry-after-{}",
+        "timeout",
+        "context deadline exceeded",
+        "http-504",
+        "not the leader",
+        "unsupported version of the data",
+        "client-side quota exceeded",
+        r#"{"error":"busy","pending":{}}"#,
+    ];
+
+    for words in errors {
+        let ran = Case { millis: 1, damage: Some(Damage::RefusesWith(words)), steps: KILL, ..USUAL }.run().await;
+        let liveness = verdict(&ran, "liveness");
+        assert!(matches!(liveness, Verdict::Invalid { .. }), "{words}, seed {SEED}: {liveness}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_back_off_from_a_store_that_keeps_refusing() {
+    let case = Case { millis: 1, workers: 2, damage: Some(Damage::RefusesWith("no")), steps: KILL, ..USUAL };
+    let events = case.run().await.history.events;
+
+    // Without pauses, each worker would make more than a hundred calls.
+    let is_late = |event: &&Event| Duration::from_nanos(event.time) > TIME + Duration::from_secs(1);
+    let calls = events.iter().filter(is_late).filter(|event| event.kind == Kind::Invoke).count();
+    assert!((10..80).contains(&calls), "seed {SEED}: {calls}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_has_lost_elements_and_answers_has_recovered() {
+    let case = Case { workload: "set-eventual", millis: 1, damage: Some(Damage::Forgets), steps: KILL, ..USUAL };
+    let ran = case.run().await;
+
+    assert_eq!(*verdict(&ran, "liveness"), Verdict::Valid, "seed {SEED}");
+    assert!(matches!(verdict(&ran, "set-eventual"), Verdict::Invalid { .. }), "seed {SEED}");
 }
 
 #[tokio::test(start_paused = true)]

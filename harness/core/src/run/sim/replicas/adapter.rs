@@ -15,8 +15,6 @@ use grudge_testbed::console::simulated::contain;
 use grudge_testbed::fault::Standing;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, WrongClocks};
 use grudge_testbed::spec::{self, TestSpec};
-use grudge_workloads::generator::Worker;
-use grudge_workloads::operation::Invocation;
 use grudge_workloads::workload::Workload;
 
 use super::clients::TimeLimits;
@@ -24,7 +22,7 @@ use super::faults::{self, id, index};
 use super::protocol::{Administrator, SimReplica, SimWorkload};
 use super::replica_check::replicas;
 use super::workers::{Workers, disconnect};
-use crate::run::runner::core::Completion;
+use crate::run::runner::core::{Assignment, Completion};
 use crate::run::sim::world::{Inspection, Membership, World};
 
 /// One run in so many ends with an idle cluster. That takes seconds, and depends little on what came before.
@@ -164,8 +162,8 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
         self.simulator.await_messages(self.recorder.awaited.clone());
     }
 
-    fn invoke(&mut self, worker: Worker, invocation: Invocation) {
-        self.workers.start(&mut self.simulator, worker, invocation);
+    fn invoke(&mut self, call: Assignment) {
+        self.workers.start(&mut self.simulator, call);
     }
 
     fn serve_clients(&mut self) {

@@ -7,17 +7,16 @@ use std::sync::Arc;
 use grudge_nodes::replica::{ClientId, NodeId, Time};
 use grudge_nodes::runtime::sim::{self, Arrival, World};
 use grudge_workloads::generator::Worker;
-use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::operation::Outcome;
 
 use super::client_io::{ClientAction, ClientNodes, ConnectionId, Received, SimClient};
 use super::clients::TimeLimits;
 use super::protocol::{SimReplica, SimWorkload};
-use crate::run::runner::core::Completion;
+use crate::run::runner::core::{Assignment, Completion};
 
 /// All workers.
 pub(super) struct Workers<P: SimReplica> {
     workload: SimWorkload,
-    limits: TimeLimits,
     nodes: Vec<NodeId>,
     names: Arc<[String]>,
     workers: Vec<SimWorker<P>>,
@@ -31,6 +30,7 @@ pub(super) struct Workers<P: SimReplica> {
 struct SimWorker<P: SimReplica> {
     /// The index of its node.
     home: usize,
+    limits: TimeLimits,
     client: Option<SimClient<P>>,
     /// The client's connections, in the order of their [`ConnectionId`].
     connections: Vec<ClientId>,
@@ -51,6 +51,7 @@ impl<P: SimReplica> Workers<P> {
     ) -> Workers<P> {
         let state = |i: usize| SimWorker {
             home: i % nodes.len(),
+            limits,
             client: None,
             connections: Vec::new(),
             calling: false,
@@ -60,7 +61,6 @@ impl<P: SimReplica> Workers<P> {
         let workers = (0..concurrency).map(state).collect();
         Workers {
             workload,
-            limits,
             names: names.into(),
             workers,
             nodes,
@@ -71,10 +71,16 @@ impl<P: SimReplica> Workers<P> {
     }
 
     /// Starts an operation.
-    pub(super) fn start(&mut self, world: &mut World<P>, worker: Worker, invocation: Invocation) {
+    pub(super) fn start(&mut self, world: &mut World<P>, call: Assignment) {
+        let Assignment { worker, invocation, new_timeout } = call;
+        if let Some(timeout) = new_timeout {
+            self.drop_client(world, worker.0);
+            self.workers[worker.0].limits.operation = timeout;
+        }
+
         let workload = self.workload;
-        let limits = self.limits;
         let state = &mut self.workers[worker.0];
+        let limits = state.limits;
         let nodes = || ClientNodes { home: state.home, names: Arc::clone(&self.names) };
         let client = state.client.get_or_insert_with(|| SimClient::new(nodes(), |io| P::client(&workload, io, limits)));
 
@@ -127,6 +133,16 @@ impl<P: SimReplica> Workers<P> {
         take(&mut self.completions)
     }
 
+    fn drop_client(&mut self, world: &mut World<P>, worker: usize) {
+        let state = &mut self.workers[worker];
+        state.client = None;
+
+        for connection in take(&mut state.connections) {
+            self.owners.remove(&connection);
+            disconnect(world, connection);
+        }
+    }
+
     /// Performs the actions of a client, and drops one that has died.
     fn settle(&mut self, world: &mut World<P>, worker: usize) {
         let state = &mut self.workers[worker];
@@ -163,6 +179,8 @@ impl<P: SimReplica> Workers<P> {
                 exchanges: Vec::new(),
                 worker: Worker(worker),
                 outcome: ended.outcome,
+                error_kind: None,
+                has_connected: ended.reached,
                 reached: ended.reached,
                 node: ended.node,
                 said: None,
@@ -171,14 +189,11 @@ impl<P: SimReplica> Workers<P> {
 
         // A dead client is kept until it has reported the outcome of its operation.
         if !alive && !state.calling {
-            state.client = None;
-            for connection in take(&mut state.connections) {
-                self.owners.remove(&connection);
-                disconnect(world, connection);
-            }
+            self.drop_client(world, worker);
         }
 
         // `self.wake` must stay the minimum. All workers are searched only if the earliest one has moved later.
+        let state = &mut self.workers[worker];
         let before = replace(&mut state.wake, state.client.as_ref().map_or(Time::MAX, SimClient::wake));
         if state.wake <= self.wake {
             self.wake = state.wake;

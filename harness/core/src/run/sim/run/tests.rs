@@ -11,7 +11,7 @@ use grudge_workloads::operation::Outcome;
 use serde_json::Value;
 
 use super::*;
-use crate::run::runner::core::Completion;
+use crate::run::runner::core::{Assignment, Completion};
 use crate::run::runner::fake_register::{FakeRegister, RegisterBehaviour};
 use crate::run::sim::tests::spec;
 
@@ -55,7 +55,7 @@ impl World for RegisterWorld {
 
     fn watch(&mut self, _: &[&Observation]) {}
 
-    fn invoke(&mut self, worker: Worker, invocation: Invocation) {
+    fn invoke(&mut self, Assignment { worker, invocation, .. }: Assignment) {
         self.calls.push((self.now + LATENCY, worker, invocation));
     }
 
@@ -69,7 +69,16 @@ impl World for RegisterWorld {
 
             let outcome = if reached { Outcome::ok(self.value.clone(), None) } else { Outcome::fail("refused") };
             let exchanges = Vec::new();
-            self.completions.push(Completion { worker, outcome, reached, node: None, said: None, exchanges });
+            self.completions.push(Completion {
+                worker,
+                outcome,
+                error_kind: None,
+                has_connected: reached,
+                reached,
+                node: None,
+                said: None,
+                exchanges,
+            });
         }
     }
 

@@ -4,11 +4,18 @@ use std::collections::BTreeMap;
 
 use grudge_checkers::history::{Event, History, Kind, Process};
 
+use crate::run::runner::failed_call::FailedCall;
+
 /// A lock that was acquired and not released, according to the history.
 struct HeldLock<'h> {
     acquired: &'h Event,
     /// The last attempt to release it, without an answer.
     released: Option<&'h Event>,
+}
+
+/// Returns true if a call has not got its lock, since another client holds that.
+pub(super) fn is_kept_out(call: &FailedCall) -> bool {
+    call.f == "acquire" && call.error == "taken"
 }
 
 /// Describes the lock that has been held for the longest time, if any is still held.

@@ -1,34 +1,21 @@
-//! An operation that a client is asked to perform, and its outcome.
+//! An operation that a client is asked to perform, what it does, and its outcome.
+
+mod declaration;
+mod error_kind;
+mod released_paths;
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
 
-/// The operations that a client can complete without its server: from a cache, or by waiting in vain.
-pub const LOCAL_OPERATIONS: &[&str] = &[
-    "work",
-    "reenter",
-    "exit",
-    "crash",
-    "cached",
-    "view",
-    "route",
-    "watch",
-    "assign",
-    "watch-cancel",
-    "watch-progress",
-];
+pub use declaration::{Declaration, Declarations};
+pub use error_kind::{ErrorKind, FailureSigns, UNSUPPORTED, of_program};
+#[doc(hidden)]
+pub use released_paths::*;
 
 /// The error of an operation on a lease that has ended.
 pub(crate) const LEASE_NOT_FOUND: &str = "requested-lease-not-found";
-
-/// Returns true if the error of an operation says that no answer came in time. Client programs choose their own words.
-#[must_use]
-pub fn is_timeout(error: &str) -> bool {
-    let error = error.to_lowercase();
-    ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
-}
 
 /// Returns the name of an operation that is known only at run time. Each name is leaked once, and there are only a few.
 #[must_use]

@@ -7,33 +7,37 @@ use grudge_reports::plot::seconds;
 use grudge_reports::summary;
 use grudge_testbed::console::names::listed;
 use grudge_testbed::finding::first_words;
-use grudge_workloads::operation::is_timeout;
+use grudge_workloads::operation::ErrorKind;
 
-use super::core::UnrecoveredWorker;
-use super::{caveats, log_signature};
+use super::UnrecoveredWorker;
+use crate::run::runner::failed_call::FailedCall;
+use crate::run::runner::log_signature;
 
 /// An operation that some nodes have not completed any more.
 pub(super) struct Refusal<'h> {
     /// The last refused call.
     last: &'h Event,
+    kind: ErrorKind,
     /// For each node, its first such error after its last success.
     first: BTreeMap<&'h str, &'h Event>,
     /// The key of the last refused call, if other keys are served. Only calls on this key count then.
     key: Option<&'h str>,
 }
 
-/// Returns the most frequent of the workers' last errors. A timeout says least, so it counts only alone.
-pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&str> {
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for (_, error) in unrecovered.iter().flat_map(|worker| &worker.errors).filter_map(|it| it.split_once(' ')) {
-        *counts.entry(error).or_default() += 1;
+/// Returns a call with the most frequent of the workers' last errors. A timeout says least, so it counts only alone.
+pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&FailedCall> {
+    let mut by_error = BTreeMap::<&str, Vec<&FailedCall>>::new();
+    for call in unrecovered.iter().flat_map(|worker| &worker.errors) {
+        by_error.entry(&call.error).or_default().push(call);
     }
-    counts.into_iter().max_by_key(|(error, count)| (!is_timeout(error), *count)).map(|(error, _)| error)
+
+    let weight = |calls: &Vec<&FailedCall>| (calls.iter().all(|call| call.kind != ErrorKind::Timeout), calls.len());
+    by_error.into_values().max_by_key(weight)?.pop()
 }
 
 /// Returns the words with which each node has answered, if the error does not have them.
 fn words_by_node<'w>(unrecovered: &'w [UnrecoveredWorker], error: &str) -> BTreeMap<&'w str, &'w str> {
-    let ends_so = |worker: &&UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.ends_with(error));
+    let ends_so = |worker: &&UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.error == error);
     let refused = unrecovered.iter().filter(ends_so);
     refused.filter_map(|worker| Some((worker.node.as_str(), worker.said.as_deref()?))).collect()
 }
@@ -60,10 +64,10 @@ pub(super) fn signature(unrecovered: &[UnrecoveredWorker], error: &str) -> Strin
 }
 
 impl<'h> Refusal<'h> {
-    /// Finds the operation that last ended with this error, and the nodes at which it has not succeeded since.
-    pub(super) fn of(history: &'h History, error: &str) -> Option<Refusal<'h>> {
+    /// Finds the operation that last ended with the error of this call, and the nodes at which it has not succeeded since.
+    pub(super) fn of(history: &'h History, call: &FailedCall) -> Option<Refusal<'h>> {
         let calls = history.events.iter().filter(|event| event.process != Process::Nemesis);
-        let has_error = |event: &Event| event.error.as_deref() == Some(error);
+        let has_error = |event: &Event| event.error.as_ref() == Some(&call.error);
         let last = calls.clone().rfind(|event| has_error(event))?;
 
         let key = only_refused_key(history, last);
@@ -77,7 +81,7 @@ impl<'h> Refusal<'h> {
             }
         }
 
-        if first.is_empty() { None } else { Some(Refusal { last, first, key }) }
+        if first.is_empty() { None } else { Some(Refusal { last, kind: call.kind, first, key }) }
     }
 
     /// Says it in one sentence. `said` are the words with which a node has answered, if its error does not have them.
@@ -86,13 +90,13 @@ impl<'h> Refusal<'h> {
         let Event { f, error, .. } = self.last;
         let error = error.as_deref().unwrap_or_default();
 
-        let verb = match (is_timeout(error), nodes.len()) {
-            (_, 1) if caveats::is_unreadable(error) => "gives an unreadable answer to every",
-            _ if caveats::is_unreadable(error) => "give an unreadable answer to every",
-            (true, 1) => "completes no",
-            (true, _) => "complete no",
-            (false, 1) => "refuses every",
-            (false, _) => "refuse every",
+        let verb = match (self.kind, nodes.len()) {
+            (ErrorKind::Unreadable, 1) => "gives an unreadable answer to every",
+            (ErrorKind::Unreadable, _) => "give an unreadable answer to every",
+            (ErrorKind::Timeout, 1) => "completes no",
+            (ErrorKind::Timeout, _) => "complete no",
+            (_, 1) => "refuses every",
+            _ => "refuse every",
         };
         let said = said.map(|words| format!(" {words}")).unwrap_or_default();
         let key = self.key.map(|key| format!(" of key {key}")).unwrap_or_default();
@@ -172,7 +176,9 @@ mod tests {
     fn sentence(history: &str) -> String {
         let (history, damage) = csv::read(history.as_bytes());
         assert!(damage.is_none(), "{damage:?}");
-        Refusal::of(&history, "http-423").expect("writes are refused").sentence(&history, Some("stale lock file"))
+
+        let call = FailedCall { f: "write", error: "http-423".to_owned(), kind: ErrorKind::Refused };
+        Refusal::of(&history, &call).expect("writes are refused").sentence(&history, Some("stale lock file"))
     }
 
     #[test]

@@ -4,25 +4,23 @@ use std::collections::BTreeSet;
 
 use grudge_checkers::history::{Event, Kind, Process};
 use grudge_testbed::console::names::listed;
-use grudge_workloads::operation::is_timeout;
+use grudge_workloads::operation::ErrorKind;
 
-use super::caveats::is_unreadable;
-use super::core::UnrecoveredWorker;
-use super::refusal;
+use super::{UnrecoveredWorker, refusal};
 
 /// Returns the reason why these workers prove nothing, if only one node serves, as before any fault had an effect.
 pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], workers: usize) -> Option<String> {
     // A node whose answers the client cannot read does serve.
-    let is_served = |worker: &UnrecoveredWorker| {
-        worker.errors.last().and_then(|last| last.split_once(' ')).is_some_and(|(_, error)| is_unreadable(error))
-    };
+    let is_served =
+        |worker: &UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.kind == ErrorKind::Unreadable);
     let unrecovered = &Vec::from_iter(unrecovered.iter().filter(|worker| !is_served(worker)).cloned());
 
-    let error = refusal::persisting_error(unrecovered).filter(|error| may_be_of_follower(error))?;
+    // A follower gives an answer. A node that cannot be reached, or that hangs, has no such excuse.
+    let error = refusal::persisting_error(unrecovered).filter(|call| call.kind == ErrorKind::Refused)?.error.as_str();
     let has_error = |event: &&Event| event.kind != Kind::Invoke && event.error.as_deref() == Some(error);
     let f = &events.iter().rfind(has_error)?.f;
 
-    let is_refused = |worker: &UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.ends_with(error));
+    let is_refused = |worker: &UnrecoveredWorker| worker.errors.last().is_some_and(|last| last.error == error);
     if unrecovered.len() == workers || !unrecovered.iter().all(is_refused) {
         return None;
     }
@@ -45,11 +43,6 @@ pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], worker
     })
 }
 
-/// A follower gives an answer. A node that cannot be reached, or that hangs, has no such excuse.
-fn may_be_of_follower(error: &str) -> bool {
-    (error.starts_with("http-") || error.to_lowercase().contains("leader")) && !is_timeout(error)
-}
-
 fn nodes<'e>(events: impl Iterator<Item = &'e Event>) -> Vec<&'e str> {
     Vec::from_iter(BTreeSet::from_iter(events.filter_map(|event| event.node.as_deref())))
 }
@@ -59,6 +52,7 @@ mod tests {
     use grudge_workloads::generator::Worker;
 
     use super::*;
+    use crate::run::runner::failed_call::FailedCall;
 
     /// Judges writes at nodes, which succeed (`n1`) or are refused (`!n1`), and faults. Of three workers, so many are
     /// refused in the end.
@@ -79,7 +73,7 @@ mod tests {
             worker: Worker(number),
             process: number as u64,
             node: format!("n{}", number + 1),
-            errors: vec!["write http-421".to_owned()],
+            errors: vec![FailedCall { f: "write", error: "http-421".to_owned(), kind: ErrorKind::Refused }],
             said: None,
         };
 

@@ -4,6 +4,8 @@
 //! `sim` in virtual time. So both record the same kind of history. The clock is that of the [`HistoryWriter`]; nothing
 //! here waits.
 
+mod recovery_phase;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -12,12 +14,13 @@ use grudge_checkers::history::{Event, Kind, Process};
 use grudge_testbed::nemesis::NemesisEvent;
 use grudge_workloads::client::Exchange;
 use grudge_workloads::generator::{Generator, Next, Worker};
-use grudge_workloads::operation::{Invocation, Outcome};
+use grudge_workloads::operation::{Declarations, ErrorKind, FailureSigns, Invocation, Outcome};
 use serde_json::Value;
 
 use super::caveats::AnswerTally;
+use super::failed_call::FailedCall;
 use super::monitor::{DetectedViolation, ViolationMonitor};
-use super::recovery::{Recovery, RecoveryClock};
+use super::recovery::{EndedCall, Probe, RecoveryClock, Speed};
 
 /// The time that a workload's main phase may take beyond that of the nemesis, in which lock holders release their
 /// locks.
@@ -88,6 +91,10 @@ pub(crate) trait HistoryWriter {
 pub(crate) struct Completion {
     pub(crate) worker: Worker,
     pub(crate) outcome: Outcome,
+    /// The kind of its error, if the client has named one.
+    pub(crate) error_kind: Option<ErrorKind>,
+    /// Set if the client had a connection for it.
+    pub(crate) has_connected: bool,
     /// Set if the node was reached; otherwise the worker pauses.
     pub(crate) reached: bool,
     /// The node that got the call, if that may be another than the worker's own.
@@ -98,23 +105,30 @@ pub(crate) struct Completion {
     pub(crate) exchanges: Vec<Exchange>,
 }
 
+/// An operation that a worker has to perform.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Assignment {
+    pub(crate) worker: Worker,
+    pub(crate) invocation: Invocation,
+    /// Set if the worker has to begin with a new client, which waits so long for its answers.
+    pub(crate) new_timeout: Option<Duration>,
+}
+
 /// New operations for workers, and the latest time to ask again.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Dispatch {
-    pub(crate) calls: Vec<(Worker, Invocation)>,
+    pub(crate) calls: Vec<Assignment>,
     pub(crate) wake: Duration,
 }
 
-/// A worker that has not finished a phase.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UnrecoveredWorker {
-    pub(crate) worker: Worker,
-    pub(crate) process: u64,
-    pub(crate) node: String,
-    /// Its last errors, oldest first.
-    pub(crate) errors: Vec<String>,
-    /// The words of the node at the last of them.
-    pub(crate) said: Option<String>,
+/// The workers of a run, and their calls.
+pub(crate) struct Crew {
+    /// The nodes that serve clients. The i-th worker is bound to node i modulo their number.
+    pub(crate) nodes: Vec<String>,
+    pub(crate) workers: usize,
+    /// The time after which a client gives a call up.
+    pub(crate) timeout: Duration,
+    pub(crate) declarations: Declarations,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,14 +145,42 @@ struct WorkerSlot {
     state: WorkerState,
     process: u64,
     node: String,
-    /// The operation in progress.
-    current: Option<Invocation>,
+    /// The index of that node.
+    place: usize,
+    /// The operation in progress, and the time of its invocation.
+    current: Option<(Invocation, Duration)>,
+    /// The time after which its client gives a call up.
+    timeout: Duration,
     /// The length of its next pause.
     backoff: Duration,
-    /// Its last errors, oldest first.
-    errors: VecDeque<String>,
+    /// The kind of error of its last call, unless that has succeeded.
+    last_error: Option<ErrorKind>,
+    /// Its last calls that have not succeeded, oldest first.
+    errors: VecDeque<FailedCall>,
     /// The words of the node at the last of them.
     said: Option<String>,
+}
+
+impl WorkerSlot {
+    /// Returns the pause before its next call. An unreachable node fails operations at once, and without a pause those
+    /// failures would flood the history.
+    fn pause_after_call(&mut self, has_reached_node: bool) -> Duration {
+        if has_reached_node {
+            self.backoff = MIN_BACKOFF;
+            return Duration::ZERO;
+        }
+
+        let next = (self.backoff * 2).min(MAX_BACKOFF);
+        std::mem::replace(&mut self.backoff, next)
+    }
+
+    fn remember(&mut self, call: FailedCall, said: Option<String>) {
+        if self.errors.len() == MAX_ERRORS {
+            self.errors.pop_front();
+        }
+        self.errors.push_back(call);
+        self.said = said;
+    }
 }
 
 /// The state of all workers, with the history `H`.
@@ -154,35 +196,62 @@ pub(crate) struct RunnerCore<H> {
     turn: usize,
     /// No worker gets an operation before this time, unless an event is written first.
     idle_until: Option<Duration>,
+    timeout: Duration,
+    declarations: Declarations,
+    speed: Speed,
     /// Present during the recovery phase.
     recovery: Option<RecoveryClock>,
-    /// Present if caveats are announced while the run goes on.
-    answers: Option<AnswerTally>,
+    /// Present once that has stalled.
+    probe: Option<Probe>,
+    answers: AnswerTally,
+    /// Set if caveats are announced while the run goes on.
+    announces_caveats: bool,
 }
 
 impl<H: HistoryWriter> RunnerCore<H> {
-    /// Creates workers, the i-th bound to node i modulo their number.
-    pub(crate) fn new(history: H, monitor: ViolationMonitor, nodes: &[String], concurrency: usize) -> RunnerCore<H> {
+    pub(crate) fn new(history: H, monitor: ViolationMonitor, crew: Crew) -> RunnerCore<H> {
+        let Crew { nodes, workers, timeout, declarations } = crew;
         assert!(!nodes.is_empty(), "workers need a node");
-        let slots = (0..concurrency)
-            .map(|i| WorkerSlot {
-                state: WorkerState::Free(Duration::ZERO),
-                process: i as u64,
-                node: nodes[i % nodes.len()].clone(),
-                current: None,
-                backoff: MIN_BACKOFF,
-                errors: VecDeque::new(),
-                said: None,
-            })
-            .collect();
 
-        let free = (0..concurrency).collect();
-        RunnerCore { history, monitor, slots, free, busy: 0, turn: 0, idle_until: None, recovery: None, answers: None }
+        let slot = |i: usize| WorkerSlot {
+            state: WorkerState::Free(Duration::ZERO),
+            process: i as u64,
+            node: nodes[i % nodes.len()].clone(),
+            place: i % nodes.len(),
+            current: None,
+            timeout,
+            backoff: MIN_BACKOFF,
+            last_error: None,
+            errors: VecDeque::new(),
+            said: None,
+        };
+
+        RunnerCore {
+            history,
+            monitor,
+            slots: (0..workers).map(slot).collect(),
+            free: (0..workers).collect(),
+            busy: 0,
+            turn: 0,
+            idle_until: None,
+            timeout,
+            declarations,
+            speed: Speed::new(nodes.len()),
+            recovery: None,
+            probe: None,
+            answers: AnswerTally::new(workers),
+            announces_caveats: false,
+        }
     }
 
     /// Lets it announce the caveats that the outcomes of operations show.
     pub(crate) fn announcing_caveats(self) -> RunnerCore<H> {
-        RunnerCore { answers: Some(AnswerTally::new(self.slots.len())), ..self }
+        RunnerCore { announces_caveats: true, ..self }
+    }
+
+    /// Returns the outcomes of the operations so far.
+    pub(crate) fn answers(&self) -> &AnswerTally {
+        &self.answers
     }
 
     pub(crate) fn history(&self) -> &H {
@@ -204,40 +273,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
         for i in 0..self.slots.len() {
             // Errors from under a fault do not explain a failure to recover.
             self.slots[i].errors.clear();
+            self.slots[i].last_error = None;
 
             if self.slots[i].state == WorkerState::Done {
                 self.enter(i, WorkerState::Free(Duration::ZERO));
             }
         }
-    }
-
-    /// Begins the recovery phase, which ends after so long without progress.
-    pub(crate) fn begin_recovery(&mut self, recovery: Duration) {
-        self.begin();
-        self.recovery = Some(RecoveryClock::new(self.history.now(), recovery));
-    }
-
-    /// Returns the time at which the recovery phase ends, unless there is further progress; none if it is over. An
-    /// operation that is still pending then may yet be progress, and continue the phase.
-    pub(crate) fn recovery_deadline(&mut self) -> Option<Duration> {
-        let end = self.recovery.as_mut()?.end();
-        let is_over = self.history.now() >= end || self.finished() || self.violation().is_some();
-        if is_over { None } else { Some(end) }
-    }
-
-    /// Ends the recovery phase.
-    pub(crate) fn end_recovery(&mut self, generator: &mut dyn Generator<Invocation>) -> Recovery {
-        let now = self.history.now();
-
-        // A worker whose last operation has ended after the deadline has not heard yet that it is done.
-        for i in self.free.clone() {
-            if generator.next(now, Worker(i)) == Next::Done {
-                self.enter(i, WorkerState::Done);
-            }
-        }
-
-        let headway = self.recovery.take().and_then(|mut clock| clock.headway(now));
-        Recovery { unrecovered: self.unrecovered(), headway }
     }
 
     /// Returns true if the phase's generator has no more operations for any worker.
@@ -272,6 +313,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
 
         loop {
             let mut wake = end;
+            let mut has_freed_node = false;
             let before = calls.len();
             let (last, first) = self.free.split_at(self.free.partition_point(|i| *i < self.turn));
 
@@ -286,20 +328,30 @@ impl<H: HistoryWriter> RunnerCore<H> {
                     continue;
                 }
 
+                let place = self.slots[i].place;
+                if self.probe.as_ref().is_some_and(|probe| !probe.admits(Worker(i), place, now)) {
+                    continue;
+                }
+
                 match generator.next(now, Worker(i)) {
                     Next::Op(invocation) => {
-                        self.invoke(i, &invocation, generator)?;
-                        calls.push((Worker(i), invocation));
+                        calls.push(self.invoke(i, invocation, generator)?);
+                        continue;
                     }
                     Next::At(time) => wake = wake.min(time.max(now + STEP)),
-                    Next::Wait => {}
+                    Next::Wait => self.probe.iter_mut().for_each(|probe| probe.record_wait(Worker(i))),
                     Next::Done => self.enter(i, WorkerState::Done),
                 }
+                has_freed_node |= self.probe.as_mut().is_some_and(|probe| probe.pass(place));
             }
 
             // An invocation updates the generator, which may then have an operation for a worker that it has just
             // passed over. So only a round without any operation is the last.
-            if calls.len() == before {
+            if calls.len() == before && !has_freed_node {
+                if self.has_probe_ended() {
+                    wake = self.history.now();
+                }
+
                 self.idle_until = Some(wake);
                 return Ok(Dispatch { calls, wake });
             }
@@ -311,7 +363,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
     }
 
     /// Records an invocation, and marks its worker as busy.
-    fn invoke(&mut self, i: usize, invocation: &Invocation, generator: &mut dyn Generator<Invocation>) -> Result<()> {
+    fn invoke(
+        &mut self,
+        i: usize,
+        invocation: Invocation,
+        generator: &mut dyn Generator<Invocation>,
+    ) -> Result<Assignment> {
         let slot = &mut self.slots[i];
         let event = self.history.append(NewEvent {
             process: Process::Client(slot.process),
@@ -329,11 +386,24 @@ impl<H: HistoryWriter> RunnerCore<H> {
             clock.record(Worker(i), event);
         }
 
-        generator.update(Duration::from_nanos(event.time), Some(Worker(i)), event);
+        let time = Duration::from_nanos(event.time);
+        generator.update(time, Some(Worker(i)), event);
+
         assert!(slot.current.is_none(), "a worker performs one operation at a time");
-        slot.current = Some(invocation.clone());
+        slot.current = Some((invocation.clone(), time));
+
+        // An error that has come promptly does not go away by waiting longer, so that worker keeps its connection.
+        let mut new_timeout = None;
+        if let Some(probe) = &mut self.probe {
+            probe.record_call(Worker(i), slot.place);
+            if slot.last_error == Some(ErrorKind::Timeout) && slot.timeout != probe.patience() {
+                slot.timeout = probe.patience();
+                new_timeout = Some(slot.timeout);
+            }
+        }
+
         self.enter(i, WorkerState::Busy);
-        Ok(())
+        Ok(Assignment { worker: Worker(i), invocation, new_timeout })
     }
 
     /// Changes the state of a worker, and keeps `busy` and `free` consistent with it.
@@ -355,12 +425,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
         completion: Completion,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Kind> {
-        let Completion { worker, outcome, reached, node, said, exchanges } = completion;
+        let Completion { worker, outcome, error_kind, has_connected, reached, node, said, exchanges } = completion;
         let concurrency = self.slots.len() as u64;
         self.idle_until = None;
 
         let slot = &mut self.slots[worker.0];
-        let invocation = slot.current.take().expect("only a call that was made completes");
+        let (invocation, start) = slot.current.take().expect("only a call that was made completes");
 
         // The completion belongs to the process of the invocation, whose number may change below.
         let process = Process::Client(slot.process);
@@ -375,32 +445,11 @@ impl<H: HistoryWriter> RunnerCore<H> {
             }
         };
 
-        if let Some(error) = &error {
-            if slot.errors.len() == MAX_ERRORS {
-                slot.errors.pop_front();
-            }
-            slot.errors.push_back(format!("{} {error}", invocation.f));
-            slot.said = said;
-
-            if let Some(clock) = &mut self.recovery {
-                let answer = exchanges.last().and_then(|exchange| exchange.answer.as_deref());
-                clock.record_refusal(worker, error, answer.unwrap_or_default(), || self.history.now());
-            }
-        }
-
-        // An unreachable node fails operations at once. Without a pause, those failures would flood the history.
-        let mut free_from = Duration::ZERO;
-        if reached {
-            slot.backoff = MIN_BACKOFF;
-        } else {
-            free_from = self.history.now() + slot.backoff;
-            slot.backoff = (slot.backoff * 2).min(MAX_BACKOFF);
-        }
-
+        let f = invocation.f;
         let event = self.history.append(NewEvent {
             process,
             kind,
-            f: invocation.f.to_owned(),
+            f: f.to_owned(),
             key: invocation.key,
             value,
             node: node.or_else(|| Some(slot.node.clone())),
@@ -408,17 +457,52 @@ impl<H: HistoryWriter> RunnerCore<H> {
             version,
         })?;
 
+        let now = Duration::from_nanos(event.time);
+        let lasted = now.saturating_sub(start);
+        let failure = event.error.as_deref().map(|error| {
+            let signs = FailureSigns {
+                error,
+                declared: error_kind,
+                has_connected,
+                lasted,
+                timeout: slot.timeout,
+                usual_timeout: self.timeout,
+            };
+            FailedCall { f, error: error.to_owned(), kind: ErrorKind::of(signs) }
+        });
+        slot.last_error = failure.as_ref().map(|call| call.kind);
+
         self.monitor.check(event);
-        if let Some(clock) = &mut self.recovery {
-            clock.record(worker, event);
-        }
-        if let Some(answers) = &mut self.answers {
-            answers.watch(event);
+        self.answers.count(event, slot.last_error, self.declarations.is_update(f));
+        if self.announces_caveats && failure.is_some() {
+            self.answers.announce();
         }
 
-        generator.update(Duration::from_nanos(event.time), Some(worker), event);
+        let call = EndedCall { f, node: slot.place, start, end: now };
+        match slot.last_error {
+            None if !self.declarations.is_local(f) => self.speed.record_success(call),
+            Some(ErrorKind::Timeout) => self.speed.record_timeout(call),
+            _ => {}
+        }
+
+        let mut pause = slot.pause_after_call(reached);
+        if let Some(clock) = &mut self.recovery {
+            let is_progress = clock.record(worker, event);
+            pause = pause.max(failure.as_ref().map(|call| clock.record_failure(worker, call, now)).unwrap_or_default());
+
+            if let Some(probe) = &mut self.probe {
+                probe.record_end(worker, call, slot.last_error, is_progress);
+            }
+        }
+
+        if let Some(failure) = failure {
+            slot.remember(failure, said);
+        }
+
+        generator.update(now, Some(worker), event);
         self.history.keep_exchanges(exchanges)?;
 
+        let free_from = if pause.is_zero() { Duration::ZERO } else { now + pause };
         self.enter(worker.0, WorkerState::Free(free_from));
         Ok(kind)
     }
@@ -442,31 +526,14 @@ impl<H: HistoryWriter> RunnerCore<H> {
         })?;
 
         self.monitor.check(event);
-        if let Some(answers) = &mut self.answers {
-            answers.watch(event);
-        }
+        self.answers.count_fault(event);
 
         let time = Duration::from_nanos(event.time);
+        self.speed.record_fault(time);
         if let Some(generator) = generator {
             generator.update(time, None, event);
         }
 
         Ok(time)
-    }
-
-    /// Returns the workers that are not done.
-    fn unrecovered(&self) -> Vec<UnrecoveredWorker> {
-        self.slots
-            .iter()
-            .enumerate()
-            .filter(|(_, slot)| slot.state != WorkerState::Done)
-            .map(|(i, slot)| UnrecoveredWorker {
-                worker: Worker(i),
-                process: slot.process,
-                node: slot.node.clone(),
-                errors: slot.errors.iter().cloned().collect(),
-                said: slot.said.clone(),
-            })
-            .collect()
     }
 }
