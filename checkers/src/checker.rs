@@ -181,10 +181,18 @@ impl Checker {
     /// # Errors
     /// A sentence with the mistake in the proof.
     pub fn verify(self, parameters: &Parameters, tape: &dyn Tape, judgement: &Judgement) -> Result<Proof, String> {
-        let assumptions = Assumptions::from(parameters);
-        let tape = Canonical::new(tape, &Criterion::Checker(self), &assumptions);
-        match self.method(&assumptions) {
-            Method::Model(model) => model.verify(parameters, &tape, judgement),
+        self.verify_assuming(&parameters.into(), tape, judgement)
+    }
+
+    pub(crate) fn verify_assuming(
+        self,
+        assumptions: &Assumptions,
+        tape: &dyn Tape,
+        judgement: &Judgement,
+    ) -> Result<Proof, String> {
+        let tape = Canonical::new(tape, &Criterion::Checker(self), assumptions);
+        match self.method(assumptions) {
+            Method::Model(model) => model.verify(&assumptions.parameters(), &tape, judgement),
             Method::Whole(_) | Method::Transactions(_) => Ok(Proof::Nothing),
         }
     }

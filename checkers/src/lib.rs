@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod agreement;
 mod bounds;
 mod by_number;
 pub mod checker;

@@ -19,6 +19,8 @@ pub struct Assumptions {
     pub null_reads: Option<NullReads>,
     /// The meaning of a compare-and-set that failed.
     pub failed_cas: FailedCas,
+    /// The meaning of `false` as the answer to an update; by default that is a refusal.
+    pub false_answers: Option<FalseAnswers>,
     /// The number of permits of a semaphore.
     pub permits: Option<u32>,
     /// The sum of all balances of a bank.
@@ -33,6 +35,16 @@ pub struct Assumptions {
     pub(crate) first_values: FxHashMap<String, Value>,
     /// True if the rules came as [`Parameters`]. Those define the model, so a read that they allow counts as checked.
     pub(crate) are_parameters: bool,
+}
+
+/// The meaning of an update that is `ok` with the answer `false`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FalseAnswers {
+    /// It was refused, and had no effect.
+    Refusal,
+    /// It has taken effect, and `false` is a value, such as the one that it has replaced.
+    Value,
 }
 
 /// An assumption that only some checkers use.

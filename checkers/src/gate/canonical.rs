@@ -1,16 +1,19 @@
 //! Rewrites events into the one form that a checker knows, so that no checker has to know the others.
 
 use std::cell::Cell;
+use std::ops::ControlFlow;
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
+use super::refusals::{self, RefusalTally, Refusals};
 use super::{Assumptions, Census, Criterion, Profile};
-use crate::history::{Event, Kind, Process, ReadError, Tape};
+use crate::history::{Event, Kind, Process, ReadError, Tape, is_false};
 
 /// The rewriting for one checker.
 pub(crate) struct Canonical<'a> {
     tape: &'a dyn Tape,
+    criterion: Criterion,
     profile: Profile,
     assumptions: &'a Assumptions,
     /// The initial value of the registers of transactions, unless it is `null`.
@@ -24,6 +27,7 @@ pub(crate) struct Rewriter<'c, 'a> {
     canonical: &'c Canonical<'a>,
     /// The keys of the pending transactions, since a completion need not repeat the key of its call.
     keys: FxHashMap<Process, String>,
+    refusals: Refusals,
     rewritten: Event,
 }
 
@@ -31,11 +35,19 @@ impl<'a> Canonical<'a> {
     pub(crate) fn new(tape: &'a dyn Tape, criterion: &Criterion, assumptions: &'a Assumptions) -> Canonical<'a> {
         let profile = criterion.profile();
         let initial = assumptions.initial.as_ref().filter(|initial| profile.has_steps() && !initial.is_null());
-        Canonical { tape, profile, assumptions, initial, has_written_initial: Cell::new(false) }
+        Canonical {
+            tape,
+            criterion: criterion.clone(),
+            profile,
+            assumptions,
+            initial,
+            has_written_initial: Cell::new(false),
+        }
     }
 
     pub(crate) fn rewriter(&self) -> Rewriter<'_, 'a> {
-        Rewriter { canonical: self, keys: FxHashMap::default(), rewritten: Event::empty() }
+        let refusals = Refusals::new(&self.criterion, self.assumptions);
+        Rewriter { canonical: self, keys: FxHashMap::default(), refusals, rewritten: Event::empty() }
     }
 
     /// Returns the reason why the events so far cannot be judged in their rewritten form.
@@ -121,6 +133,14 @@ impl Rewriter<'_, '_> {
     /// Returns the next event in its canonical form.
     pub(crate) fn apply<'e>(&'e mut self, event: &'e Event) -> &'e Event {
         let canonical = self.canonical;
+        if self.refusals.push(event) {
+            self.keys.remove(&event.process);
+            self.rewritten.copy_from(event);
+            refusals::fail(&mut self.rewritten);
+            canonical.rename(&mut self.rewritten);
+            return &self.rewritten;
+        }
+
         if canonical.profile.has_steps() {
             return self.transaction(event);
         }
@@ -131,6 +151,11 @@ impl Rewriter<'_, '_> {
         self.rewritten.copy_from(event);
         canonical.rename(&mut self.rewritten);
         &self.rewritten
+    }
+
+    /// Returns the refusals among the events so far.
+    pub(super) fn refusals(&self) -> RefusalTally {
+        self.refusals.tally
     }
 
     fn transaction<'e>(&'e mut self, event: &'e Event) -> &'e Event {
@@ -158,6 +183,23 @@ impl Tape for Canonical<'_> {
     /// Transactions are picked only to be shown, so they stay as the user wrote them.
     fn pick(&self, positions: &[usize]) -> Result<Vec<Event>, ReadError> {
         let mut events = self.tape.pick(positions)?;
+
+        // Only the events before it tell whether an answer is a refusal.
+        if events.iter().any(|event| event.kind == Kind::Ok && is_false(&event.value)) {
+            let mut refusals = Refusals::new(&self.criterion, self.assumptions);
+            let mut position = 0;
+            self.tape.play_while(&mut |event| {
+                if refusals.push(event)
+                    && let Some(picked) = positions.binary_search(&position).ok().and_then(|at| events.get_mut(at))
+                {
+                    refusals::fail(picked);
+                }
+
+                position += 1;
+                if Some(&position) > positions.last() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+        }
+
         events.iter_mut().for_each(|event| self.rename(event));
         Ok(events)
     }

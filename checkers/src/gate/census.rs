@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::time_jump::{TimeJump, TimeWatch};
 use super::{Assumption, Assumptions, Profile};
-use crate::history::{Event, Kind, Process, SESSION, USED_EXTRAS};
+use crate::history::{Action, Event, Kind, Process, SESSION, USED_EXTRAS, is_false};
 use crate::judgement::Judgement;
 use crate::model::{FailedCas, NullReads};
 use crate::verdict::{Verdict, Witness};
@@ -36,8 +36,8 @@ pub(crate) struct Census {
     has_keys: bool,
     has_values: bool,
     has_versions: bool,
-    /// True if a read or a compare-and-set has found 0.
-    has_found_zero: bool,
+    /// True if an operation that may be an update has returned `false`.
+    has_false_answer: bool,
     /// True if a step of a transaction has read something.
     has_reading_step: bool,
     /// The steps `read` of Knossos' transactions whose result was not recorded.
@@ -72,7 +72,8 @@ impl Census {
                 count.empty += usize::from(event.value.is_null());
                 self.count_steps(event);
                 self.has_versions |= event.version.is_some();
-                self.has_found_zero |= event.f == "read" && event.value == 0 || event.f == "cas" && event.value[0] == 0;
+                self.has_false_answer |=
+                    is_false(&event.value) && Action::of(&event.f).is_none_or(|action| action.effect().writes());
             }
         }
     }
@@ -116,6 +117,14 @@ impl Census {
 
     pub(crate) fn has_versions(&self) -> bool {
         self.has_versions
+    }
+
+    pub(super) fn has_keyed_versions(&self) -> bool {
+        self.has_versions && self.has_keys
+    }
+
+    pub(super) fn may_have_refusals(&self) -> bool {
+        self.has_false_answer
     }
 
     pub(super) fn unused_fields(&self) -> Vec<String> {
@@ -232,9 +241,6 @@ impl Census {
 
         let has_default_initial =
             profile.assumptions.contains(&Assumption::UnknownInitial) && assumptions.initial.is_none();
-        if has_default_initial && assumptions.is_jepsen && (witness.is_some() || self.has_found_zero) {
-            notes.push("at first each register held 0; `--initial` names another value, such as null".to_owned());
-        }
         if has_default_initial
             && !assumptions.has_unknown_initial
             && witness.is_some_and(|it| reads_unwritten_value(it, profile))

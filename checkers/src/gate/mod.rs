@@ -4,14 +4,21 @@
 //!
 //! * Each operation is checked, or counted and named as left out. One that may matter makes the verdict `unknown`.
 //! * A history in which no answer could have been wrong is `unknown`, never `valid`.
-//! * An assumption or a field without an effect is named.
+//! * An assumption or a field without an effect is named. No violation is reported that an initial state may explain
+//!   which the checker could not use.
+//! * An update that has returned `false` was refused.
+//! * What was [assumed](Assumed) is listed.
 //!
 //! [`judge`] is for a history that is read from a file, and [`RunGate`] for one in memory that has several checks.
 
+mod assumed;
 mod assumptions;
 mod canonical;
 mod census;
+mod initial;
+mod log;
 mod profile;
+mod refusals;
 mod run;
 mod shortcut;
 mod time_jump;
@@ -19,14 +26,21 @@ mod versions;
 
 use std::ops::ControlFlow;
 
-pub use assumptions::{Assumption, Assumptions};
+pub(crate) use assumed::Doubt;
+pub use assumed::{Assumed, Choice};
+pub use assumptions::{Assumption, Assumptions, FalseAnswers};
 pub(crate) use canonical::Canonical;
 pub(crate) use census::Census;
+pub(crate) use log::LogGate;
 pub(crate) use profile::{ObjectKind, OrderUse, Profile, SpanEnd};
 pub use run::{RunGate, Scope};
 pub use time_jump::TimeJump;
 pub(crate) use time_jump::TimeWatch;
 
+use self::assumed::Seen;
+use self::initial::Filling;
+use self::refusals::RefusalTally;
+use self::versions::{Unversioned, VersionedKeys};
 use crate::checker::Checker;
 use crate::diagnosis::AnomalyName;
 use crate::guess::Guess;
@@ -73,6 +87,8 @@ pub struct Judged {
     pub time_jump: Option<TimeJump>,
     /// What its violation is called, if the checker has a name for it.
     pub name: Option<AnomalyName>,
+    /// What the history leaves open, and was decided without the user.
+    pub assumed: Vec<Assumed>,
 }
 
 /// The reason why a history was not judged.
@@ -115,6 +131,12 @@ impl Criterion {
     #[must_use]
     pub fn checker(&self) -> Option<Checker> {
         if let Criterion::Checker(checker) = self { Some(*checker) } else { None }
+    }
+
+    /// Returns true if it can use the initial state of these assumptions only in a [log](crate::log_check).
+    #[must_use]
+    pub fn needs_log(&self, assumptions: &Assumptions) -> bool {
+        Filling::of(self, assumptions).is_some()
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -175,7 +197,13 @@ impl Judged {
         time_jump: Option<TimeJump>,
     ) -> Judged {
         let name = name.filter(|_| matches!(judgement.verdict, Verdict::Invalid { .. }));
-        Judged { criterion, judgement, time_jump, name }
+        Judged { criterion, judgement, time_jump, name, assumed: Vec::new() }
+    }
+
+    /// Makes the verdict `unknown`, and drops all that was said in its support.
+    pub(crate) fn withdraw(&mut self, reason: String) {
+        self.judgement = Judgement::bare(Verdict::Unknown { reason }, self.judgement.operations);
+        self.name = None;
     }
 
     /// Verifies the judgement with an independent implementation, if it has a proof.
@@ -184,7 +212,7 @@ impl Judged {
     /// A sentence with the mistake in the proof.
     pub fn verify(&self, tape: &dyn Tape, assumptions: &Assumptions) -> Result<Proof, String> {
         let Some(checker) = self.criterion.checker() else { return Ok(Proof::Nothing) };
-        checker.verify(&self.criterion.used(assumptions).parameters(), tape, &self.judgement)
+        checker.verify_assuming(&self.criterion.used(assumptions), tape, &self.judgement)
     }
 }
 
@@ -209,7 +237,12 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
         return Err(Refusal::NoValues(pass.census.unused_fields()));
     }
 
-    let mut judged = pass.in_order_of_time();
+    let has_keyed_versions = pass.census.has_keyed_versions();
+    let seen = Seen { guess: pass.guess.as_ref(), refusals: pass.refusals, has_keyed_versions };
+    let assumed = seen.assumed(&pass.criterion, assumptions);
+
+    let mut judged = Judged { assumed, ..pass.in_order_of_time() };
+    initial::admit(&mut judged, assumptions);
     judged.judgement.notes.extend(judged.criterion.warnings(assumptions));
     Ok(judged)
 }
@@ -221,6 +254,9 @@ pub(crate) struct Pass {
     /// The name of the violation that the checker has found, even if the gate has withdrawn that verdict.
     pub(crate) name: Option<AnomalyName>,
     census: Census,
+    refusals: RefusalTally,
+    /// Present if the checker was inferred.
+    guess: Option<Guess>,
 }
 
 impl Pass {
@@ -245,8 +281,18 @@ impl Pass {
         while let Some(checker) = guess.checker() {
             let criterion = Criterion::Checker(checker);
             let used = criterion.used(assumptions);
-            if let Some(pass) = Pass::run(criterion, tape, &used, limits, &mut |event| !guess.push(event)) {
-                return Ok(pass);
+
+            // The guess gets each event once, however often the check begins again.
+            let mut position = 0;
+            let mut fits = |event: &Event| {
+                position += 1;
+                let is_new = position > seen;
+                seen = seen.max(position);
+                !(is_new && guess.push(event))
+            };
+
+            if let Some(pass) = Pass::run(criterion, tape, &used, limits, &mut fits) {
+                return Ok(Pass { guess: Some(guess), ..pass });
             }
         }
 
@@ -285,7 +331,8 @@ impl Pass {
             return None;
         }
 
-        let (judgement, name) = checking.finish_with_name(&canonical);
+        let refusals = rewriter.refusals();
+        let (judgement, mut name) = checking.finish_with_name(&canonical);
         let mut judgement = criterion.confirm(judgement);
 
         if let Some(reason) = canonical.doubt().or_else(|| missing_end(&criterion, &judgement, played.as_ref().err())) {
@@ -293,17 +340,22 @@ impl Pass {
         }
 
         let profile = criterion.profile();
-        if versions::is_in_doubt(&judgement.verdict, &profile, assumptions) {
-            let mut by_values = Pass::whole(criterion, &versions::Unversioned(tape), assumptions, limits);
-            if !matches!(by_values.judgement.verdict, Verdict::Invalid { .. }) {
-                let reason = versions::doubt("`--one-version-counter`") + versions::WITHOUT_VERSIONS;
-                by_values.judgement = Judgement::bare(Verdict::Unknown { reason }, judgement.operations);
+        if let Some(checker) = criterion.checker()
+            && let Some(keys) = VersionedKeys::if_in_doubt(&judgement.verdict, &profile, assumptions, &canonical)
+        {
+            let by_values = Pass::whole(criterion.clone(), &Unversioned(tape), assumptions, limits);
+            if matches!(by_values.judgement.verdict, Verdict::Invalid { .. }) {
+                return Some(by_values);
             }
-            return Some(by_values);
+
+            let diagnosis = keys.diagnose(checker, assumptions, limits);
+            name = diagnosis.name();
+            judgement =
+                Judgement { notes: diagnosis.notes, ..Judgement::bare(diagnosis.verdict, judgement.operations) };
         }
 
         let judgement = census.admit(judgement.with_reservations(played, header), &profile, assumptions);
-        Some(Pass { criterion, judgement, name, census })
+        Some(Pass { criterion, judgement, name, census, refusals, guess: None })
     }
 
     pub(crate) fn lacks_values(&self) -> bool {
@@ -312,7 +364,7 @@ impl Pass {
 
     /// Withdraws the verdict if the order of the events, on which it rests, contradicts their times.
     pub(crate) fn in_order_of_time(self) -> Judged {
-        let Pass { criterion, mut judgement, name, census } = self;
+        let Pass { criterion, mut judgement, name, census, .. } = self;
         let time_jump = census.time_jump(&criterion.profile());
         if let Some(TimeJump { index, .. }) = time_jump {
             let reason = TimeJump::reason(&format!("event {index}"));

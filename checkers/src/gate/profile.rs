@@ -2,7 +2,7 @@
 
 use super::Assumption;
 use crate::checker::Checker;
-use crate::history::Event;
+use crate::history::{Action, Event};
 use crate::holders;
 use crate::integrity::Shape;
 use crate::ladder::Level;
@@ -18,6 +18,8 @@ pub(crate) struct Profile {
     pub(crate) others: Others,
     /// The operations whose answer can be wrong, so that one of them has to succeed. It is empty if that is any.
     pub(crate) observers: &'static [&'static str],
+    /// The updates whose `true` or `false` tells what they have found, so that `false` is no refusal.
+    pub(crate) flag_answers: &'static [&'static str],
     pub(crate) assumptions: &'static [Assumption],
     pub(crate) order: OrderUse,
     /// True if it keeps the order of a [session](crate::history::Event::session), and assumes none among its calls that
@@ -119,6 +121,7 @@ impl Profile {
             operations,
             others: Others::Harmless(&[]),
             observers: &[],
+            flag_answers: &[],
             assumptions: &[],
             order: OrderUse::RealTime,
             allows_overlaps: false,
@@ -213,6 +216,16 @@ impl Profile {
     /// Returns true if it may matter who has made a call.
     pub(crate) fn uses_clients(&self) -> bool {
         !matches!(self.order, OrderUse::Nothing | OrderUse::RealTime)
+    }
+
+    /// Returns what an operation of this name does.
+    pub(crate) fn action(&self, name: &str) -> Option<Action> {
+        if self.has_steps() { Some(Action::Transact) } else { Action::of(name) }
+    }
+
+    /// Returns true if `false` is a true answer of an update with this name.
+    pub(super) fn answers_with_flag(&self, name: &str) -> bool {
+        self.flag_answers.iter().any(|known| known.eq_ignore_ascii_case(name))
     }
 
     /// Returns true if an operation of this name is checked.
@@ -316,7 +329,7 @@ fn of_model(model: Named) -> Profile {
         Named::Queue => Profile::of(&["enqueue", "dequeue"]).on(ObjectKind::Containers).observed_by(&["dequeue"]),
         Named::Stack => Profile::of(&["push", "pop"]).on(ObjectKind::Containers).observed_by(&["pop"]),
         Named::PriorityQueue => Profile::of(&["insert", "poll"]).on(ObjectKind::Containers).observed_by(&["poll"]),
-        Named::Set => Profile::of(&["add", "remove", "contains"]),
+        Named::Set => Profile { flag_answers: &["add", "remove"], ..Profile::of(&["add", "remove", "contains"]) },
     }
 }
 

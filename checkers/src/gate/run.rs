@@ -6,6 +6,7 @@
 use std::cell::OnceCell;
 
 use super::profile::Others;
+use super::refusals::{self, Refusals};
 use super::{Assumptions, Canonical, Census, Criterion, Profile, versions};
 use crate::checker::Checker;
 use crate::diagnosis::Diagnosis;
@@ -16,6 +17,8 @@ use crate::paired::PairedHistory;
 use crate::verdict::Verdict;
 
 const NOTHING_SUCCEEDED: &str = "no operation succeeded, so there was nothing to check; the errors are in the history";
+const REFUSAL_AS_SUCCESS: &str = "an update has returned `false`; if it was refused, the client has to report it as \
+                                  `fail`. If it has taken effect, this is a violation";
 
 /// The operations that a check knows.
 #[derive(Clone, Copy, Debug)]
@@ -53,15 +56,20 @@ impl<'g, 'h> RunGate<'g, 'h> {
         let criterion = Criterion::Checker(checker);
         let canonical = Canonical::new(self.history.history(), &criterion, assumptions);
         let census = self.census();
-        if !canonical.may_rename(census) && !census.names().any(|name| passed_over.contains(&name)) {
+        let may_differ = canonical.may_rename(census) || census.may_have_refusals();
+        if !may_differ && !census.names().any(|name| passed_over.contains(&name)) {
             return self.diagnose_canonical(checker, assumptions);
         }
 
         // Transactions stay as they are: the clients of a run share their objects, whatever the operations' keys.
         let mut renamed = History::default();
+        let mut refusals = Refusals::new(&criterion, assumptions);
         for event in self.history.events() {
             if !passed_over.contains(&event.f.as_str()) {
                 let mut event = event.clone();
+                if refusals.push(&event) {
+                    refusals::fail(&mut event);
+                }
                 canonical.rename(&mut event);
                 renamed.events.push(event);
             }
@@ -79,6 +87,15 @@ impl<'g, 'h> RunGate<'g, 'h> {
             Scope::Data(shape) => Profile::of_data(shape),
             Scope::Any => Profile::OF_PROGRAM,
         };
+
+        // This check has read the history as it is, and has taken a refusal for a success.
+        if let (Scope::Checker(_) | Scope::Data(_), Verdict::Invalid { witness }) = (scope, &diagnosis.verdict) {
+            let mut refusals = Refusals::by_profile(profile, None);
+            if witness.events.iter().any(|event| refusals.push(event)) {
+                let violation = &witness.reason;
+                return Diagnosis::unknown(format!("{REFUSAL_AS_SUCCESS}: {violation}"));
+            }
+        }
         admit(diagnosis, &self.census().without(passed_over), &profile, &Assumptions::default())
     }
 

@@ -1,11 +1,11 @@
 //! Operations on independent keys, as Jepsen writes them: the value of each is a pair of the key and the operation's
 //! own value, which looks like any other vector of two in a file.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 use super::event_builder::as_text;
-use super::{Event, Kind, Process};
+use super::{Action, Event, Kind, Process};
 
 /// Detects values that are pairs of key and value.
 ///
@@ -14,12 +14,24 @@ use super::{Event, Kind, Process};
 /// least one call reads a key, `[key nil]`, replaces its value, `[key [old new]]`, inserts a row into one of two
 /// tables, `[key [row nil]]`, or runs a transaction, `[key [step …]]`. If a single value is of another kind, all
 /// values stay as they are.
+///
+/// A row for a whole operation has one value for its call and its answer. So a read of `[key nil]` that returns just that
+/// is no evidence if the same pair was written.
 #[derive(Debug, Default)]
 pub(super) struct Independent {
-    open: FxHashMap<Process, Value>,
+    open: FxHashMap<Process, KeyedCall>,
+    /// The keys of the pairs `[key nil]` with which reads were called, and of those that were written.
+    asked: FxHashSet<Value>,
+    written: FxHashSet<Value>,
     /// True if some call makes sense only as an operation on a key.
     has_keyed_call: bool,
     is_refuted: bool,
+}
+
+#[derive(Debug)]
+struct KeyedCall {
+    key: Value,
+    has_argument: bool,
 }
 
 impl Independent {
@@ -29,22 +41,43 @@ impl Independent {
         }
 
         let Some((key, value)) = pair(&event.value) else {
-            // A completion may lack a value, and one without success may have an error in its place.
-            self.is_refuted = event.kind == Kind::Invoke || event.kind == Kind::Ok && !event.value.is_null();
+            // A completion may lack a value or only say yes or no, and one without success may have an error in its place.
+            let has_answer = event.kind == Kind::Ok && !event.value.is_null() && !event.value.is_boolean();
+            self.is_refuted = event.kind == Kind::Invoke || has_answer;
             return;
         };
 
         if event.kind == Kind::Invoke {
-            let both = value.as_array().filter(|both| both.len() == 2);
-            self.has_keyed_call |= match event.f.as_str() {
-                "cas" => both.is_some(),
-                "insert" => both.is_some_and(|both| both.iter().any(Value::is_null)),
-                "txn" => value.as_array().is_some_and(|steps| steps.iter().all(Value::is_array)),
-                _ => value.is_null(),
-            };
-            self.open.insert(event.process, key.clone());
-        } else if self.open.remove(&event.process).as_ref() != Some(key) {
-            self.is_refuted = true;
+            self.push_call(&event.f, key, value);
+            self.open.insert(event.process, KeyedCall { key: key.clone(), has_argument: !value.is_null() });
+            return;
+        }
+
+        match self.open.remove(&event.process) {
+            Some(call) if call.key == *key => self.has_keyed_call |= !call.has_argument && !value.is_null(),
+            _ => self.is_refuted = true,
+        }
+    }
+
+    fn push_call(&mut self, name: &str, key: &Value, value: &Value) {
+        if self.has_keyed_call {
+            return;
+        }
+
+        let both = value.as_array().filter(|both| both.len() == 2);
+        match Action::of(name) {
+            Some(Action::Swap) => self.has_keyed_call = both.is_some(),
+            Some(Action::Insert) if name == "insert" => {
+                self.has_keyed_call = both.is_some_and(|both| both.iter().any(Value::is_null));
+            }
+            Some(Action::Transact) if name == "txn" => {
+                self.has_keyed_call = value.as_array().is_some_and(|steps| steps.iter().all(Value::is_array));
+            }
+            _ if !value.is_null() => {}
+            action => {
+                let keys = if action.is_some_and(Action::takes_data) { &mut self.written } else { &mut self.asked };
+                keys.insert(key.clone());
+            }
         }
     }
 
@@ -54,7 +87,7 @@ impl Independent {
     }
 
     pub(super) fn is_certain(&self) -> bool {
-        self.has_keyed_call && !self.is_refuted
+        !self.is_refuted && (self.has_keyed_call || !self.asked.is_subset(&self.written))
     }
 }
 

@@ -3,6 +3,7 @@
 //! An [`Event`] is one row; a call and its completion are an [`Operation`]. The order of the events is the order in
 //! which they happened; times and indexes are only labels.
 
+mod action;
 mod by_key;
 mod calls;
 mod clients;
@@ -34,6 +35,7 @@ mod whole;
 mod window;
 mod written_values;
 
+pub(crate) use action::Action;
 pub(crate) use by_key::by_key;
 pub use calls::Call;
 pub(crate) use clients::SESSION;
@@ -68,6 +70,16 @@ pub(crate) const USED_EXTRAS: [&str; 9] = [
 /// Returns the form in which a name is compared with the keys of a map. A keyword of EDN has its colon only as a value.
 pub(crate) fn member_name(name: &str) -> &str {
     name.trim_start_matches(':')
+}
+
+/// Returns true for `false`, also as the text that it is in a log whose values are plain text.
+#[inline]
+pub(crate) fn is_false(value: &Value) -> bool {
+    match value {
+        Value::Bool(flag) => !flag,
+        Value::String(text) => text.eq_ignore_ascii_case("false"),
+        _ => false,
+    }
 }
 
 /// One row of a history: the call or the completion of an operation, or an action of the nemesis.

@@ -22,13 +22,19 @@ pub fn json(text: &str) -> Result<Value, serde_json::Error> {
     // Most values have no float, and are parsed only once.
     match &value {
         Ok(plain) if !has_float(plain) => value,
-        Err(error) if !error.to_string().starts_with("number out of range") => value,
+        Err(_) if !may_be_out_of_range(text) => value,
         _ => {
             let mut value = serde_json::from_str(&keep_as_text(text))?;
             make_whole(&mut value);
             Ok(value)
         }
     }
+}
+
+/// Returns true if a text that could not be parsed is well-formed JSON with numbers, so that one may be too large.
+fn may_be_out_of_range(text: &str) -> bool {
+    let may_have_number = text.trim_start().starts_with(|first: char| first.is_ascii_digit() || "-[{".contains(first));
+    may_have_number && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
 }
 
 /// Returns true if the value contains a number that may have lost digits.

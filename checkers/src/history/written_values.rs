@@ -8,10 +8,7 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::{Event, Kind, Process};
-
-/// The operations that write their argument.
-const WRITES: [&str; 6] = ["write", "cas", "put", "enqueue", "push", "insert"];
+use super::{Action, Event, Kind, Process};
 
 /// Collects the calls with another value in their completion. Takes events in their order.
 #[derive(Default)]
@@ -25,9 +22,7 @@ impl WrittenValues {
     pub(super) fn push(&mut self, event: &Event) {
         let position = self.position;
         self.position += 1;
-        if !WRITES.contains(&event.f.as_str()) {
-            return;
-        }
+        let Some(action @ (Action::Overwrite | Action::Swap | Action::Insert)) = Action::of(&event.f) else { return };
 
         match event.kind {
             Kind::Invoke => {
@@ -41,8 +36,12 @@ impl WrittenValues {
                 let is_pair = |value: &Value| value.as_array().is_some_and(|pair| pair.len() == 2);
 
                 // A completion that holds no usable argument does not replace that of the call.
-                let fits = !event.value.is_null() && (event.f != "cas" || is_pair(&event.value));
-                if let Some((call, _)) = call.filter(|(_, value)| fits && *value != event.value) {
+                let fits = !event.value.is_null() && (action != Action::Swap || is_pair(&event.value));
+
+                // Nor does `true` or `false`, which only says whether the operation was accepted.
+                let replaces =
+                    |argument: &Value| *argument != event.value && (argument.is_null() || !event.value.is_boolean());
+                if let Some((call, _)) = call.filter(|(_, argument)| fits && replaces(argument)) {
                     self.values.insert(call, event.value.clone());
                 }
             }

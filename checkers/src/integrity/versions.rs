@@ -9,12 +9,9 @@ use serde_json::Value;
 
 use super::access::{Found, Key, Shape, Written};
 use crate::diagnosis::Diagnosis;
-use crate::history::{Operation, Outcome};
+use crate::history::{Action, Operation, Outcome};
 use crate::paired::PairedHistory;
 use crate::verdict::Witness;
-
-/// The operations that get a new version.
-const UPDATES: [&str; 6] = ["write", "cas", "add", "insert", "acquire", "grant"];
 
 /// The writes among which versions are unique and ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +41,8 @@ pub fn versions(scope: VersionScope, history: &PairedHistory<'_>) -> Option<Diag
         Some(Versioned { operation: *operation, version, scope })
     });
 
-    let (mut writes, reads): (Vec<_>, Vec<_>) = versioned.partition(|it| UPDATES.contains(&it.operation.f()));
+    let is_write = |it: &Versioned<'_>| Action::of(it.operation.f()).is_some_and(Action::gets_version);
+    let (mut writes, reads): (Vec<_>, Vec<_>) = versioned.partition(is_write);
     if writes.is_empty() {
         return None;
     }

@@ -22,7 +22,7 @@ mod wording;
 use std::time::{Duration, Instant};
 
 use crate::checker::Checker;
-use crate::gate::{Assumptions, Criterion, Judged, OrderUse, Refusal, Request};
+use crate::gate::{Assumptions, Criterion, Judged, LogGate, OrderUse, Refusal, Request};
 use crate::graph::{ANY_SKEW, Bounds};
 use crate::guess::Guess;
 use crate::history::Event;
@@ -89,6 +89,9 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     if (skew > 0 || request.finds_skew) && log.has_doubtful_unit() {
         return Err(Refusal::NoTimeUnit);
     }
+
+    let gate = LogGate::prepare(&mut log, &criterion, request);
+    let request = &gate.request;
 
     if skew == 0 {
         log.forget_false_causes();
@@ -158,7 +161,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     judgement.notes.extend(criterion.warnings(&request.request.assumptions));
 
     Ok(JudgedLog {
-        judged: Judged::new(criterion, outcome.judgement, outcome.name, None),
+        judged: gate.admit(Judged::new(criterion, outcome.judgement, outcome.name, None)),
         clock_offsets,
         rows: outcome
             .evidence

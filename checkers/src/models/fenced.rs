@@ -74,7 +74,8 @@ impl Model for FencedMutex {
         };
 
         // Some clients repeat the token in the completion, others have it only in the call.
-        let value = if completion.value.is_null() { &operation.invoke.value } else { &completion.value };
+        let lacks_token = completion.value.is_null() || completion.value.is_boolean();
+        let value = if lacks_token { &operation.invoke.value } else { &completion.value };
         let Some(token) = value.as_i64() else {
             return Err(format!(
                 "expected an integer, the fencing token, as the value of `{}`, found `{value}`",

@@ -63,7 +63,13 @@ fn reads_without_a_result_are_counted() {
 
 #[test]
 fn a_verdict_that_rests_on_the_initial_zero_says_so() {
-    assert_judged(&edn(&[(0, "read", "nil", "ok 0")]), None, "valid", "held 0");
+    let file = edn(&[(0, "read", "nil", "ok 0")]);
+    let recording = Recording::new(|| Ok(file.as_bytes()), None).expect("the file can be read");
+
+    let mut request = Request::default();
+    request.assumptions.is_jepsen = recording.is_jepsen();
+    let said = crate::common::logs::with_assumed(&gate::judge(&recording, &request).expect("it is a register"));
+    assert!(said.starts_with("valid") && said.contains("held 0"), "{said}");
 }
 
 #[test]
@@ -103,7 +109,7 @@ fn a_repeated_header_is_passed_over() {
 #[test]
 fn versions_of_two_keys_are_compared_only_on_request() {
     let file = "process,type,f,key,value,version\n0,invoke,write,a,1,\n0,ok,write,a,1,5\n0,invoke,write,b,2,\n0,ok,write,b,2,1\n";
-    assert_judged(file, Some("linearizable"), "unknown", "--one-version-counter");
+    assert_judged(file, Some("linearizable"), "valid", "");
     assert_says(try_judge(file, Some("linearizable"), |it| it.has_one_version_counter = true), "invalid", "");
 }
 

@@ -5,6 +5,7 @@
 
 mod common;
 
+mod ambiguous;
 mod contended;
 mod csv;
 mod etcd_api;
@@ -18,6 +19,7 @@ mod golden;
 mod graph;
 mod guess;
 mod history;
+mod initial_states;
 mod integrity;
 mod jepsen;
 mod keys;
@@ -28,6 +30,7 @@ mod lost_removals;
 mod odd_histories;
 mod partial_orders;
 mod recipes;
+mod refusals;
 mod register_rules;
 mod set;
 mod spellings;

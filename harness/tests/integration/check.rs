@@ -547,7 +547,7 @@ fn assert_code_with_column(column: &str, rows: &[(&str, &str, &str)], expected: 
 fn a_further_column_result_changes_no_verdict() {
     let assert_code = |rows: &[_], expected| assert_code_with_column("result", rows, expected);
     assert_code(&[("read", "", "[not found"), ("write", "1", "stored"), ("read", "1", "found")], 0);
-    assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "1", "2")], 1);
+    assert_code(&[("write", "1", "1"), ("write", "2", "2"), ("read", "1", "old")], 1);
     assert_code(&[("read", "", "success"), ("write", "1", "success")], 0);
     assert_code(&[("acquire", "null", "200"), ("release", "null", "204"), ("acquire", "null", "200")], 0);
     assert_code(&[("txn", r#"[["append",1,5]]"#, "fine"), ("txn", r#"[["r",1,[5]]]"#, "fine")], 0);
@@ -570,13 +570,56 @@ fn a_placeholder_in_the_value_of_a_read_does_not_discard_its_result() {
     let assert_code = |rows: &[_], expected| assert_code_with_column("result", rows, expected);
     assert_code(&[("write", "1", ""), ("read", "None", "1")], 0);
     assert_code(&[("write", "1", ""), ("read", "0", "1")], 0);
-    assert_code(&[("write", "0", "0"), ("read", "0", "7")], 1);
+    assert_code(&[("write", "0", "0"), ("read", "-1", "7"), ("read", "-1", "0")], 1);
     assert_code(&[("write", "1", ""), ("read", "-1", "1"), ("write", "2", ""), ("read", "-1", "2")], 0);
     assert_code(&[("write", "1", ""), ("cas", "[2,3]", "false"), ("read", "1", "1")], 0);
 
     // These reads have their answers in `value`, although that is constant.
     assert_code(&[("write", "0", "stored"), ("read", "0", "found")], 0);
     assert_code(&[("write", "1", "12"), ("read", "1", "15"), ("read", "1", "11")], 0);
+}
+
+#[test]
+fn readings_that_disagree_are_unknown_until_an_option_chooses() {
+    let folder = folder();
+    let results = "process,type,f,value,result,start,end\n0,ok,write,1,1,0,1\n0,ok,write,2,2,2,3\n1,ok,read,1,2,4,5\n";
+    let garbage = "process,type,f,value,result,start,end\n0,ok,write,0,0,0,1\n1,ok,read,0,7,2,3\n";
+    let events = "process,type,f,value,result\n0,invoke,write,1,\n0,ok,write,1,\n1,invoke,read,,\n1,ok,read,1,2\n";
+    let objects = "process,type,f,object,value\n0,invoke,write,x,1\n0,ok,write,x,1\n1,invoke,read,y,\n1,ok,read,y,\n\
+                   1,invoke,read,x,\n1,ok,read,x,1\n";
+
+    for (content, valid, invalid) in [
+        (results, ["--map", "result=result"], ["--without", "result"]),
+        (garbage, ["--without", "result"], ["--map", "result=result"]),
+        (events, ["--without", "result"], ["--map", "result=result"]),
+        (objects, ["--map", "object=key"], ["--without", "key"]),
+    ] {
+        let file = write_file(&folder, "open.csv", content);
+        let output = check(&[path(&file), "--json"]);
+        let judged = &judgements(&output)[0];
+        assert_eq!(code(&output), 2, "{judged}");
+
+        for (option, expected) in [(valid, 0), (invalid, 1)] {
+            let names_option = |text: &serde_json::Value| text.to_string().contains(&option.join(" "));
+            assert!(names_option(&judged["reason"]) && names_option(&judged["assumptions"]), "{judged}");
+            assert_eq!(code(&check(&[path(&file), option[0], option[1]])), expected, "{content}{option:?}");
+        }
+    }
+}
+
+#[test]
+fn a_skew_needs_the_unit_of_times_that_may_be_milliseconds() {
+    let log = b"process,type,f,value,start,end\na,ok,write,1,0,5\nb,ok,read,,9000,9005\n";
+    let output = check_piped(&["-", "--clock-skew", "5ms"], log);
+    assert!(code(&output) == 254 && text(&output.stderr).contains("--time-unit ms"), "{}", text(&output.stderr));
+    assert_eq!(code(&check_piped(&["-", "--clock-skew", "5ms", "--time-unit", "ms"], log)), 1);
+}
+
+#[test]
+fn the_initial_text_counts_in_a_file_of_events() {
+    let history = b"process,type,f,value\n0,invoke,get,\n0,ok,get,ab\n";
+    let codes = ["ab", "a"].map(|initial| code(&check_piped(&["-", "--initial", initial], history)));
+    assert_eq!(codes, [0, 1]);
 }
 
 #[test]

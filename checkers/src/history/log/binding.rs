@@ -23,6 +23,8 @@ pub(super) struct Binding {
     places: [Option<usize>; Field::ALL.len()],
     /// The units that the mapping or the names of the columns give.
     units: [Option<TimeUnit>; Field::ALL.len()],
+    /// The column `result`, if it [may not have the answers](super::unnamed_columns).
+    pub(super) unnamed_result: Option<usize>,
     /// The column with the names of clients that were numbered in a conversion.
     pub(super) client_names: Option<usize>,
     /// The columns that tell how a conversion has widened an operation.
@@ -74,6 +76,13 @@ impl Binding {
             binding.places[Field::After as usize] = None;
         }
 
+        // A record need not have all members, so `value` may still come.
+        let are_records = matches!(kind, TableKind::Json | TableKind::Spans | TableKind::Events);
+        let is_named = [Field::Argument, Field::Result].iter().any(|field| mapping.columns.contains_key(field));
+        if !is_named && (are_records || binding.get(Field::Value).is_some()) {
+            binding.unnamed_result = binding.get(Field::Result);
+        }
+
         for field in [Field::Start, Field::End, Field::Time, Field::Duration] {
             let stated = if field == Field::Duration { mapping.duration_unit } else { mapping.time_unit };
             binding.units[field as usize] = stated.or_else(|| unit_of_column(&columns[binding.get(field)?]));
@@ -115,12 +124,6 @@ impl Binding {
                 self.unused.push(at);
             }
         }
-    }
-
-    /// Takes the column of a field for one without an effect.
-    pub(super) fn ignore(&mut self, field: Field) {
-        self.unused.extend(self.places[field as usize].take());
-        self.unused.sort_unstable();
     }
 
     pub(super) fn get(&self, field: Field) -> Option<usize> {

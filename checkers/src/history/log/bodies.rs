@@ -2,6 +2,7 @@
 
 use super::mapping::{Field, Status};
 use super::row::MappedRow;
+use crate::history::Action;
 
 /// Fewer reads of one host may all have found their keys empty.
 const MIN_EMPTY_READS: usize = 20;
@@ -27,18 +28,26 @@ impl Bodies {
     /// Takes the row of a whole operation.
     pub(super) fn add(&mut self, mapped: &MappedRow<'_>, name: &str, status: Status) {
         let outcomes = &mapped.reading.mapping.outcomes;
-        let (has_any, field) = match name {
-            _ if status != Status::Ok || outcomes.is_empty() => return,
-            "write" | "put" => (&mut self.of_writes, Field::Argument),
-            "read" | "get" => (&mut self.of_reads, Field::Result),
+        if status != Status::Ok || outcomes.is_empty() {
+            return;
+        }
+
+        let action = Action::of(name);
+        let has_any = match action {
+            Some(Action::Overwrite) => &mut self.of_writes,
+            Some(Action::Find) => &mut self.of_reads,
             _ => return,
         };
-        self.reads += usize::from(field == Field::Result);
+        let is_read = action == Some(Action::Find);
+        self.reads += usize::from(is_read);
 
         // Where no status says that a key is empty, an empty cell may.
         let is_http = || matches!(mapped.text(Field::Type).as_bytes(), [b'2', _, _]);
         if *has_any != Some(true) && (is_http() || outcomes.values().any(|status| *status == Status::Absent)) {
-            *has_any = Some(!mapped.is_blank(mapped.value_field(field)));
+            *has_any = Some(match is_read {
+                true => mapped.answer_fields().any(|field| !mapped.is_blank(Some(field))),
+                false => !mapped.is_blank(mapped.value_field(Field::Argument)),
+            });
         }
     }
 

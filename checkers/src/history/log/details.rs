@@ -27,6 +27,12 @@ pub(super) enum Detail {
     Bond,
     /// The value that a `cas` has if its column `expected` counts. It follows the value that it has otherwise.
     WithExpected,
+    /// The cell of a column `result` that may not have the answers. It follows the value that the completion has otherwise.
+    UnnamedResult,
+    /// The same once it is certain that it has none, if the column is kept.
+    UnusedResult,
+    /// The `true` or `false` that an update has returned. It follows the value that the completion has otherwise.
+    Flag,
     /// The process that pairs a call with its completion, if its client has a name.
     Process,
     /// The time of the call as it is written, if it was adjusted to the order of the rows.
@@ -34,7 +40,7 @@ pub(super) enum Detail {
     WrittenEnd,
 }
 
-const DETAILS: [Detail; 15] = [
+const DETAILS: [Detail; 18] = [
     Detail::Argument,
     Detail::Result,
     Detail::Value,
@@ -47,6 +53,9 @@ const DETAILS: [Detail; 15] = [
     Detail::EndLine,
     Detail::Bond,
     Detail::WithExpected,
+    Detail::UnnamedResult,
+    Detail::UnusedResult,
+    Detail::Flag,
     Detail::Process,
     Detail::WrittenStart,
     Detail::WrittenEnd,
@@ -95,11 +104,17 @@ pub(super) fn fill(bytes: &[u8], event: &mut Event) {
     for (detail, text) in unpack(bytes) {
         match detail {
             Detail::PlainText => is_plain = true,
-            Detail::Argument | Detail::Result | Detail::Value => {
+            Detail::Argument | Detail::Result | Detail::Value | Detail::Flag => {
                 let is_plain = std::mem::take(&mut is_plain);
                 if detail == Detail::Value || is_call == (detail == Detail::Argument) {
                     has_value = true;
                     fill_value(&mut event.value, text, is_plain);
+                }
+            }
+            Detail::UnnamedResult | Detail::UnusedResult => {
+                is_plain = false;
+                if detail == Detail::UnusedResult && !is_call && !text.is_empty() {
+                    event.extra.push(("unused-result".to_owned(), text.to_owned()));
                 }
             }
             Detail::Node => node = text,
@@ -123,6 +138,20 @@ pub(super) fn fill(bytes: &[u8], event: &mut Event) {
     }
     text::refill_optional(&mut event.node, node);
     text::refill_optional(&mut event.error, error);
+}
+
+/// Returns the value of the first detail of this kind.
+pub(super) fn value_of(bytes: &[u8], wanted: Detail) -> Option<Value> {
+    let mut is_plain = false;
+    for (detail, text) in unpack(bytes) {
+        if detail == wanted {
+            let mut value = Value::Null;
+            fill_value(&mut value, text, is_plain);
+            return Some(value);
+        }
+        is_plain = detail == Detail::PlainText;
+    }
+    None
 }
 
 fn fill_value(value: &mut Value, written: &str, is_plain: bool) {

@@ -43,6 +43,9 @@ pub(super) struct FileContents {
     /// True if the rows are events, and their times were adjusted to their order.
     pub(super) is_in_order_of_rows: bool,
     pub(super) unused_columns: BTreeSet<String>,
+    pub(super) has_values: bool,
+    /// The column `result`, if it [may not have the answers](super::unnamed_columns).
+    pub(super) result_column: Option<String>,
     /// The column `expected`, unless the mapping names it.
     pub(super) expected_column: Option<String>,
     /// True if a `cas` has its old value only there.
@@ -68,6 +71,9 @@ impl FileContents {
 
         self.kind = row.kind;
         self.has_keys |= binding.get(Field::Key).is_some() || row.kind == TableKind::Events;
+
+        self.has_values |= binding.get(Field::Value).is_some();
+        self.result_column = binding.unnamed_result.map(|at| row.columns[at].clone());
 
         let is_named = reading.mapping.columns.contains_key(&Field::Expected);
         self.expected_column = binding.get(Field::Expected).filter(|_| !is_named).map(|at| row.columns[at].clone());

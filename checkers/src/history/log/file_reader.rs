@@ -10,18 +10,16 @@ use super::row::{MappedRow, RowInterval};
 use super::store::{LoggedOp, NONE, Part};
 use super::table::{TableKind, TableRow};
 use super::times::LATEST;
-use crate::history::{Event, Kind, Process, ReadError};
+use crate::history::{Action, Event, Kind, Process, ReadError};
 
-#[derive(Clone)]
 pub(super) struct FileReader<'r> {
     reading: &'r LogReading,
-    ignores_result: bool,
     binding: Binding,
     collector: Collector,
 }
 
 /// The operations so far.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Collector {
     contents: FileContents,
     /// True if each row is an event, false if it is an operation. The first row of a client decides.
@@ -34,26 +32,7 @@ struct Collector {
 
 impl<'r> FileReader<'r> {
     pub(super) fn new(reading: &'r LogReading) -> FileReader<'r> {
-        FileReader { reading, ignores_result: false, binding: Binding::default(), collector: Collector::default() }
-    }
-
-    /// Returns true if this row brings new columns, and `result` is among them with a `value` that is or may come.
-    pub(super) fn gains_result(&self, row: &TableRow<'_>) -> bool {
-        if !self.binding.is_outdated(row.columns, &self.reading.mapping, row.kind) {
-            return false;
-        }
-
-        let binding = Binding::new(row.columns, &self.reading.mapping, row.kind);
-        binding.get(Field::Result).is_some() && (binding.get(Field::Value).is_some() || row.kind != TableKind::Csv)
-    }
-
-    /// Returns a copy that takes `result` for a further column, from the next row with new columns on.
-    pub(super) fn without_result(&self) -> FileReader<'r> {
-        FileReader { ignores_result: true, ..self.clone() }
-    }
-
-    pub(super) fn mapped<'m>(&'m self, row: &'m TableRow<'m>) -> MappedRow<'m> {
-        MappedRow { row, binding: &self.binding, reading: self.reading }
+        FileReader { reading, binding: Binding::default(), collector: Collector::default() }
     }
 
     pub(super) fn push(&mut self, row: &TableRow<'_>) -> Result<(), ReadError> {
@@ -62,9 +41,6 @@ impl<'r> FileReader<'r> {
         let is_outdated = has_new_columns && self.binding.is_outdated(row.columns, &self.reading.mapping, row.kind);
         if is_outdated {
             self.binding = Binding::new(row.columns, &self.reading.mapping, row.kind);
-            if self.ignores_result {
-                self.binding.ignore(Field::Result);
-            }
         }
 
         if has_new_columns {
@@ -81,7 +57,7 @@ impl<'r> FileReader<'r> {
     }
 
     pub(super) fn finish(self) -> FileContents {
-        let FileReader { reading, binding, collector, .. } = self;
+        let FileReader { reading, binding, collector } = self;
         let contents = collector.contents;
         let name = |at: usize| contents.columns[at].clone();
 
@@ -198,11 +174,10 @@ impl Collector {
         let may_have_acted = status.kind() != Kind::Fail;
         self.contents.needs_expected = self.contents.needs_expected || may_have_acted && mapped.needs_expected(name);
 
-        let is_refused = status == Status::Ok && mapped.is_refused_cas(name);
         let op = LoggedOp {
             end: end.unwrap_or(start),
             timing,
-            outcome: if is_refused { Kind::Fail } else { status.kind() },
+            outcome: status.kind(),
             ..self.contents.call(mapped, name, client, start)
         };
         let id = self.contents.add_causes(mapped);
@@ -218,17 +193,24 @@ impl Collector {
         status: Status,
     ) -> Result<(), ReadError> {
         let time = self.event_time(mapped)?;
-        let (part, field, detail) = match status {
-            Status::Invoke => (Part::Call, mapped.value_field(Field::Argument), Detail::Argument),
-            Status::Absent => (Part::Absence, None, Detail::Result),
-            _ => (Part::Completion, mapped.value_field(Field::Result), Detail::Result),
+        let part = match status {
+            Status::Invoke => Part::Call,
+            Status::Absent => Part::Absence,
+            _ => Part::Completion,
         };
 
-        if part == Part::Call && mapped.needs_expected(name) && !mapped.is_blank(field) {
-            self.contents.needs_expected = true;
-            mapped.pack_values(&mut self.details, name)?;
-        } else {
-            mapped.pack_value(&mut self.details, field, detail)?;
+        let argument = mapped.value_field(Field::Argument);
+        match part {
+            Part::Call if mapped.needs_expected(name) && !mapped.is_blank(argument) => {
+                self.contents.needs_expected = true;
+                mapped.pack_values(&mut self.details, name)?;
+            }
+            Part::Call => mapped.pack_value(&mut self.details, argument, Detail::Argument)?,
+            Part::Completion => {
+                mapped.pack_value(&mut self.details, mapped.answer_field(), Detail::Result)?;
+                mapped.pack_further_answer(&mut self.details, Action::of(name));
+            }
+            Part::Whole | Part::Absence => {}
         }
         mapped.pack_others(&mut self.details)?;
         mapped.pack_bond(&mut self.details, client);

@@ -8,7 +8,7 @@ use rayon::prelude::*;
 use super::binding::place;
 use super::causes::Causes;
 use super::file_contents::FileContents;
-use super::further_result::{ResultReader, ResultVote, overrule};
+use super::file_reader::FileReader;
 use super::lines::StrayLines;
 use super::mapping::{Field, IGNORE, Mapping, Rule};
 use super::store::{NONE, Part};
@@ -16,6 +16,7 @@ use super::table::{self, Extent, LogFile};
 use super::totals::Totals;
 use super::units::UnitGuess;
 use super::{Client, EventTimes, FileInfo, LogReading, OperationLog, RowPlace, Timeline, WithSessions, bodies};
+use crate::gate::Assumed;
 use crate::history::csv::Rows;
 use crate::history::independent::Independent;
 use crate::history::{Event, ReadError, Tape, rules, text};
@@ -44,7 +45,6 @@ struct ReadFile {
     name: String,
     contents: FileContents,
     error: Option<ReadError>,
-    vote: Option<ResultVote>,
 }
 
 impl OperationLog {
@@ -62,28 +62,11 @@ impl OperationLog {
             )));
         }
 
-        OperationLog::read_with(files, reading, &[])
-    }
-
-    /// Reads files, given for each whether its `result` counts, as far as that is decided.
-    fn read_with(
-        files: &[&dyn LogFile],
-        reading: &LogReading,
-        needs_result: &[Option<bool>],
-    ) -> Result<OperationLog, LogError> {
-        let read_one =
-            |number: &usize| read_file(files[*number], reading, needs_result.get(*number).copied().flatten());
-        let numbers: Vec<usize> = (0..files.len()).collect();
-        let mut votes = Vec::new();
         let mut suggested_unit = None;
 
         // Files are joined as they are read, so that the next ones use their memory again.
-        let batches = numbers.chunks(rayon::current_num_threads());
-        let read = batches.flat_map(|batch| batch.par_iter().map(read_one).collect::<Vec<_>>());
-        let read = read.map(|mut file| {
-            votes.push(file.vote.take());
-            file
-        });
+        let batches = files.chunks(rayon::current_num_threads());
+        let read = batches.flat_map(|batch| batch.par_iter().map(|file| read_file(*file, reading)).collect::<Vec<_>>());
         let read = read.take_while(|file| {
             suggested_unit = file.contents.times.suggested_unit;
             suggested_unit.is_none()
@@ -97,22 +80,16 @@ impl OperationLog {
             let log = OperationLog::read(files, &LogReading { mapping, ..reading.clone() })?;
             return Ok(OperationLog { unit_guess: Some(UnitGuess::by_fraction(unit)), ..log });
         }
-
-        // The rows of one file may be too few to tell what its `result` means.
-        let is_first_reading = needs_result.is_empty();
-        let Some(needs_result) = overrule(&votes).filter(|_| is_first_reading) else { return joined };
-        drop(joined);
-        OperationLog::read_with(files, reading, &needs_result)
+        joined
     }
 
     /// Reads the rest of a table with a row for each operation, and returns its events up to the first error.
     pub(in crate::history) fn events_of_table<R: Read>(rows: &mut Rows<R>) -> (Vec<Event>, Option<ReadError>) {
         let reading = LogReading { keyed: Some(false), keeps_all_columns: true, ..LogReading::default() };
-        let mut reader = ResultReader::new(&reading, None);
-        let read = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue));
-        let (contents, error, vote) = reader.finish(read);
+        let mut reader = FileReader::new(&reading);
+        let error = table::read_csv(rows, &mut |row| reader.push(row).map(ControlFlow::Continue)).err();
 
-        let file = ReadFile { name: String::new(), contents, error: None, vote };
+        let file = ReadFile { name: String::new(), contents: reader.finish(), error: None };
         match OperationLog::join([file].into_iter(), 1, &reading) {
             Ok(mut log) => {
                 log.forget_false_causes();
@@ -139,7 +116,7 @@ impl OperationLog {
         let mut totals = Totals::default();
         let mapping = &reading.mapping;
 
-        for (number, ReadFile { name, contents, error, .. }) in files.enumerate() {
+        for (number, ReadFile { name, contents, error }) in files.enumerate() {
             // Files are mostly of similar lengths, and memory that is reserved and not used costs nothing.
             if number == 0 && count > 1 {
                 let _ = log.store.ops.try_reserve_exact(2 * count * contents.store.ops.len());
@@ -167,12 +144,9 @@ impl OperationLog {
         log.name_clocks(mapping.clocks);
         log.separate_relays(&mut totals.causes);
 
-        if !totals.expected_columns.is_empty() && !log.store.settle_expected(totals.needs_expected) {
-            totals.unused_columns.append(&mut totals.expected_columns);
-        }
-
+        log.settle_columns(&mut totals, reading);
         log.number_clients();
-        log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.has_keyed_values());
+        log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.settle_pairs());
         log.unit_guess = UnitGuess::of(&totals, mapping);
         log.sequential_clients = mapping.sequential_clients.or_else(|| log.declared_clients());
         log.damage = log.damage.or(bodies::flaw(&totals.bodies).map(LogError::Whole));
@@ -182,6 +156,21 @@ impl OperationLog {
         log.relay_unknown_outcomes();
         log.notes = [totals.notes(mapping, log.causes.dangling), std::mem::take(&mut log.notes)].concat();
         Ok(log)
+    }
+
+    /// Decides on the columns that only their names give a meaning.
+    fn settle_columns(&mut self, totals: &mut Totals, reading: &LogReading) {
+        if let Some(column) = totals.result_columns.first()
+            && !self.settle_result(column, totals.has_values, reading.keeps_all_columns)
+        {
+            totals.unused_columns.append(&mut totals.result_columns);
+        }
+
+        if let Some(column) = totals.expected_columns.first()
+            && !self.settle_expected(column, totals.needs_expected)
+        {
+            totals.unused_columns.append(&mut totals.expected_columns);
+        }
     }
 
     /// Takes the causes of its rows, or warns that `after` seems to have none.
@@ -256,6 +245,8 @@ impl OperationLog {
         totals.namesakes.extend(contents.namesakes);
         totals.conditional_writes += contents.conditional_writes;
         totals.has_keys |= contents.has_keys;
+        totals.has_values |= contents.has_values;
+        totals.result_columns.extend(contents.result_column);
         totals.needs_expected |= contents.needs_expected;
         totals.expected_columns.extend(contents.expected_column);
         totals.columns.extend(contents.columns);
@@ -283,7 +274,8 @@ impl OperationLog {
             .or(is_declared(rules::SEQUENTIAL_CLIENTS).then_some(true))
     }
 
-    fn has_keyed_values(&self) -> bool {
+    /// Returns true if its values are pairs of key and value.
+    fn settle_pairs(&mut self) -> bool {
         let mut independent = Independent::default();
         let mut event = Event::empty();
         for (op, is_completion) in self.ops().flat_map(|op| [(op, false), (op, true)]) {
@@ -293,18 +285,21 @@ impl OperationLog {
                 break;
             }
         }
+
+        if !independent.is_certain() && !independent.is_refuted() && !self.ops().is_empty() {
+            self.assumed.push(Assumed::unless("each pair is one value, and has no key", "--independent"));
+        }
         independent.is_certain()
     }
 }
 
-fn read_file(file: &dyn LogFile, reading: &LogReading, needs_result: Option<bool>) -> ReadFile {
-    let mut reader = ResultReader::new(reading, needs_result);
+fn read_file(file: &dyn LogFile, reading: &LogReading) -> ReadFile {
+    let mut reader = FileReader::new(reading);
     let extent = Extent::Whole { keyed: reading.keyed };
     let mut strays = StrayLines::default();
 
     let read = table::read_counting(file, &reading.mapping, extent, &mut strays, &mut |row| {
         reader.push(row).map(ControlFlow::Continue)
     });
-    let (contents, error, vote) = reader.finish(read);
-    ReadFile { name: file.name().to_owned(), contents: FileContents { strays, ..contents }, error, vote }
+    ReadFile { name: file.name().to_owned(), contents: FileContents { strays, ..reader.finish() }, error: read.err() }
 }

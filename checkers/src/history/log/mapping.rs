@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::pattern::Pattern;
 use super::times;
-use crate::history::Kind;
+use crate::history::{Action, Kind};
 #[cfg(test)]
 use crate::schema;
 
@@ -15,8 +15,6 @@ use crate::schema;
 pub(super) const ANY: &str = "*";
 /// The name of the operation of rows that are left out.
 pub(super) const IGNORE: &str = "ignore";
-/// The operations whose result is a value that they have found.
-pub(super) const READS: &[&str] = &["read", "get", "read-local", "dequeue", "pop", "poll"];
 
 /// The meaning of a log's columns and values. What it does not mention has its meaning in the schema.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -269,6 +267,16 @@ impl TimeUnit {
         }
     }
 
+    /// Returns its name in a mapping.
+    pub(crate) fn symbol(self) -> &'static str {
+        match self {
+            TimeUnit::Nanoseconds => "ns",
+            TimeUnit::Microseconds => "us",
+            TimeUnit::Milliseconds => "ms",
+            TimeUnit::Seconds => "s",
+        }
+    }
+
     pub(super) fn words(self) -> &'static str {
         match self {
             TimeUnit::Nanoseconds => "nanoseconds",
@@ -327,11 +335,10 @@ impl Mapping {
 
 /// Returns the name that an operation has if it has found nothing under its key.
 pub(super) fn name_if_absent(name: &str) -> Result<&str, String> {
-    let is = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-    match name {
+    match Action::of(name) {
         // A deletion of nothing has only seen that the key is empty.
-        _ if is(&["delete"]) => Ok("read"),
-        _ if is(READS) => Ok(name),
+        Some(Action::Delete) => Ok("read"),
+        Some(action) if action.finds_data() => Ok(name),
         _ => Err(format!(
             "`absent` fits reads and deletions, but no `{name}`; give that an outcome of its own, as in \"PUT 404\" = \"fail\""
         )),

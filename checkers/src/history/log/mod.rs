@@ -11,8 +11,6 @@ mod conversion;
 mod details;
 mod file_contents;
 mod file_reader;
-mod further_expected;
-mod further_result;
 mod halves;
 mod late_files;
 mod lines;
@@ -24,7 +22,6 @@ mod pattern;
 mod proposal;
 mod relays;
 mod resolution;
-mod result_evidence;
 mod row;
 mod sessions;
 mod store;
@@ -35,10 +32,13 @@ mod times;
 mod totals;
 mod units;
 mod unlogged;
+mod unnamed_columns;
 mod widening;
 
 use std::ops::Range;
 use std::sync::OnceLock;
+
+use serde_json::Value;
 
 pub use load::LogError;
 pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
@@ -57,7 +57,8 @@ use self::table::TableKind;
 use self::units::UnitGuess;
 use super::independent::extract_key;
 use super::{Event, Process, clients, rules};
-use crate::graph::OpId;
+use crate::gate::Assumed;
+use crate::graph::{ANY_SKEW, OpId};
 
 /// The time of the writes that stand for unknown initial values: before all others, by any clock.
 const BEFORE_ALL: i64 = i64::MIN / 2;
@@ -110,6 +111,8 @@ pub struct OperationLog {
     has_conditional_writes: bool,
     has_unlogged_writes: bool,
     unused_columns: Vec<String>,
+    /// What its columns were taken to mean.
+    assumed: Vec<Assumed>,
     /// What has had no effect, and what was left out.
     notes: Vec<String>,
     damage: Option<LogError>,
@@ -191,6 +194,27 @@ impl OperationLog {
         &self.declarations
     }
 
+    /// Returns what its columns and values were taken to mean, although nobody has said so.
+    #[must_use]
+    pub fn assumed(&self) -> &[Assumed] {
+        &self.assumed
+    }
+
+    /// Returns true if its operations have both keys and versions.
+    pub(crate) fn has_keyed_versions(&self) -> bool {
+        let has_keys = self.is_keyed || self.store.keys.len() > 0;
+        has_keys && self.ops().any(|op| self.store.detail(op, Detail::Version).is_some())
+    }
+
+    /// Returns the operations that have the word `false` anywhere, without parsing their values.
+    pub(crate) fn ops_with_false(&self) -> Vec<OpId> {
+        let has_false = |bytes: &[u8]| {
+            let mut words = memchr::memchr2_iter(b'f', b'F', bytes).filter_map(|at| bytes.get(at..at + 5));
+            words.any(|word| word.eq_ignore_ascii_case(b"false"))
+        };
+        self.ops().filter(|op| has_false(self.store.details(*op))).collect()
+    }
+
     pub(crate) fn notes(&self) -> &[String] {
         &self.notes
     }
@@ -239,12 +263,25 @@ impl OperationLog {
 
     /// Adds a write that took effect before all operations of the files. Its value is given as JSON.
     pub(crate) fn add_earlier_write(&mut self, key: &str, value: &str) {
+        self.add_earlier("write", key, value, BEFORE_ALL);
+    }
+
+    /// Adds operations with these arguments, which took effect one after another and before all those of the files.
+    pub(crate) fn add_earlier_sequence(&mut self, f: &str, key: &str, arguments: &[Value]) {
+        // They lie as far apart as they can, so that no skew makes them concurrent.
+        let gap = ANY_SKEW / 2 / arguments.len().max(1) as i64;
+        for (number, argument) in (0..).zip(arguments) {
+            self.add_earlier(f, key, &argument.to_string(), BEFORE_ALL + number * gap);
+        }
+    }
+
+    fn add_earlier(&mut self, f: &str, key: &str, value: &str, time: i64) {
         let mut details = Vec::new();
         pack(&mut details, Detail::Value, value);
 
-        let f = self.store.names.number("write");
+        let f = self.store.names.number(f);
         let key = self.store.keys.number(key);
-        self.store.push(LoggedOp { f, key, ..LoggedOp::between(BEFORE_ALL, BEFORE_ALL) }, &details);
+        self.store.push(LoggedOp { f, key, ..LoggedOp::between(time, time) }, &details);
     }
 
     /// Returns true for a write that no row has, and that stands for the first value of its key.

@@ -7,6 +7,7 @@ use super::binding::{Binding, place};
 use super::mapping::{Field, Mapping};
 use super::proposal;
 use super::table::{self, Columns, Extent, LogFile, TableKind};
+use crate::gate::{Assumed, Choice};
 use crate::history::schema::COLUMNS;
 use crate::history::{Kind, rules, text};
 
@@ -52,7 +53,11 @@ impl Survey {
         let is_timed =
             self.cells(self.columns.get_index_of(rules::NAME)).next().is_some_and(|all| all.contains(rules::INTERVALS));
 
+        // Only a log can have its answers in a column of their own.
+        let has_results = self.cells(self.binding.get(Field::Result)).any(|cell| !cell.is_empty());
+
         is_timed
+            || has_results
             || matches!(self.kind, TableKind::Decoded | TableKind::Spans)
             || !has_calls && (has(Field::Start) || has(Field::Duration))
     }
@@ -61,6 +66,23 @@ impl Survey {
     #[must_use]
     pub fn proposal(&self, mapping: &Mapping) -> Option<String> {
         proposal::propose(self, mapping)
+    }
+
+    /// Says that all operations were taken for those of one object, if a column that was not used may have keys.
+    pub(crate) fn assumed_key(&self, mapping: &Mapping) -> Option<Assumed> {
+        let is_declared =
+            mapping.only_named_columns || mapping.is_of_foreign_log() || mapping.columns.contains_key(&Field::Key);
+        if is_declared || self.has_column(Field::Key) {
+            return None;
+        }
+
+        let column = &self.columns[proposal::likely_key(self, mapping)?];
+        let statement = format!("all operations are on one object, whatever their `{column}` is");
+        Some(Assumed::in_doubt(
+            &statement,
+            Choice::Without(Field::Key),
+            vec![Choice::Column(column.clone(), Field::Key)],
+        ))
     }
 
     /// Returns a proposal with its one time taken for the end, if the rows have not shown that to be the start.

@@ -35,6 +35,9 @@ pub(super) struct Totals {
     pub(super) conditional_writes: usize,
     pub(super) columns: Columns,
     pub(super) unused_columns: BTreeSet<String>,
+    /// The columns that only their name makes those of results, and whether there is a column `value` beside them.
+    pub(super) result_columns: BTreeSet<String>,
+    pub(super) has_values: bool,
     /// The columns that only their name makes those of expected values, and whether a `cas` cannot do without.
     pub(super) expected_columns: BTreeSet<String>,
     pub(super) needs_expected: bool,

@@ -8,10 +8,16 @@ use super::resolution::Resolutions;
 use super::store::LoggedOp;
 use super::times::{LATEST, unit_of_recent_date};
 use super::totals::Totals;
+use crate::gate::{Assumed, Choice};
 use crate::history::spelling::date_and_time;
 
 /// The most operations that are taken to be pending on average, if another unit would give the log a recent date.
 const MAX_PENDING: i128 = 100;
+
+/// Calls over a network seldom take less than this. Shorter ones may have been timed in a larger unit than nanoseconds.
+const SHORT_CALL: Duration = Duration::from_micros(100);
+/// A skew of so many calls lets nearly any order pass, so that its author may have had such a unit in mind.
+const CALLS_IN_LARGE_SKEW: u32 = 100;
 
 /// A unit that nobody has stated.
 #[derive(Clone, Copy, Debug)]
@@ -103,6 +109,27 @@ impl OperationLog {
         let [first, last] = self.first_and_last_start();
         let is_far_from_zero = (1_000_000_000..100_000_000_000_000_000).contains(&first) && last - first < first / 100;
         is_far_from_zero && !self.has_known_unit()
+    }
+
+    /// Returns what was assumed of the unit, if that has decided how much this skew excuses.
+    pub(crate) fn assumed_unit(&self, skew: Duration) -> Option<Assumed> {
+        if skew.is_zero() || !self.has_times() || self.has_known_unit() {
+            return None;
+        }
+
+        let mut durations = Vec::from_iter(self.timed_ops().map(|op| op.end.abs_diff(op.start)));
+        let middle = durations.len().checked_sub(1)? / 2;
+        let usual_call = Duration::from_nanos(*durations.select_nth_unstable(middle).1);
+
+        // A skew of a few nanoseconds is itself given in that unit.
+        let large_skew = usual_call.max(Duration::from_nanos(100)) * CALLS_IN_LARGE_SKEW;
+        let statement = "the times are nanoseconds";
+        if usual_call >= SHORT_CALL || skew < large_skew {
+            return Some(Assumed::unless(statement, "--time-unit"));
+        }
+
+        let others = [TimeUnit::Milliseconds, TimeUnit::Microseconds, TimeUnit::Seconds].map(Choice::TimeUnit);
+        Some(Assumed::in_doubt(statement, Choice::TimeUnit(TimeUnit::Nanoseconds), others.into()))
     }
 
     pub(super) fn has_known_unit(&self) -> bool {

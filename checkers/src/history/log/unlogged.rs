@@ -5,15 +5,11 @@
 
 use super::OperationLog;
 use super::details::{Detail, pack};
-use super::mapping::{Field, READS, Status};
+use super::mapping::{Field, Status};
 use super::row::MappedRow;
 use crate::graph::OpId;
-use crate::history::Kind;
+use crate::history::{Action, Kind};
 
-/// The operations that cannot do without an argument.
-const WRITES: &[&str] = &["write", "put", "cas", "append", "enqueue", "push", "insert", "add", "remove", "broadcast"];
-/// The operations beside [`READS`] that cannot do without a result.
-const OTHER_READS: &[&str] = &["drain", "contains", "generate"];
 /// The value of such a write.
 const PLACEHOLDER: &str = "(not logged)";
 
@@ -33,24 +29,23 @@ impl Unlogged {
         status: Status,
         details: &mut Vec<u8>,
     ) -> Option<(&'n str, Status)> {
-        let is = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-        let lacks = |field| mapped.value_field(field).is_none_or(|field| mapped.text(field).is_empty());
+        let action = Some(name).filter(|_| mapped.reading.mapping.empty_is_unlogged).and_then(Action::of)?;
+        let is_empty = |field| mapped.text(field).is_empty();
 
         match status {
-            _ if !mapped.reading.mapping.empty_is_unlogged => None,
-            Status::Ok if (is(READS) || is(OTHER_READS)) && lacks(Field::Result) => {
+            Status::Ok if needs_answer(action) && mapped.answer_fields().all(is_empty) => {
                 self.reads += 1;
                 Some((name, Status::Info))
             }
             Status::Absent | Status::Invoke => None,
-            _ if mapped.is_refused_cas(name) => None,
-            _ if is(WRITES) && lacks(Field::Argument) => {
+            _ if action == Action::Swap && mapped.flag(action) == Some(false) => None,
+            _ if action.takes_data() && mapped.value_field(Field::Argument).is_none_or(is_empty) => {
                 self.writes += usize::from(status != Status::Fail);
                 pack(details, Detail::PlainText, "");
                 pack(details, Detail::Value, PLACEHOLDER);
 
                 // A write has the same effect, and needs no expected value.
-                Some((if is(&["cas"]) { "write" } else { name }, status))
+                Some((if action == Action::Swap { "write" } else { name }, status))
             }
             _ if mapped.needs_expected(name) && mapped.text(Field::Expected).is_empty() => {
                 self.writes += usize::from(status != Status::Fail);
@@ -66,6 +61,11 @@ impl Unlogged {
             format!("warning: {file} lacks the values of {reads} of its reads and {writes} of its writes, so these were not checked")
         })
     }
+}
+
+/// Returns true if an operation that has succeeded tells nothing without its answer.
+fn needs_answer(action: Action) -> bool {
+    action.finds_data() || matches!(action, Action::Test | Action::Generate)
 }
 
 impl OperationLog {

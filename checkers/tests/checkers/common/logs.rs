@@ -3,7 +3,8 @@
 use std::io::{self, Read};
 use std::time::Duration;
 
-use grudge_checkers::gate::Criterion;
+use grudge_checkers::agreement;
+use grudge_checkers::gate::{Criterion, Judged};
 use grudge_checkers::history::Format;
 use grudge_checkers::history::log::{LogError, LogFile, LogReading, OperationLog};
 use grudge_checkers::log_check::{self, JudgedLog, LogRequest};
@@ -38,13 +39,50 @@ pub fn read_with(
     mapping: serde_json::Value,
     change: fn(&mut LogReading),
 ) -> Result<OperationLog, LogError> {
-    let files: Vec<TextFile<'_>> =
-        (1..).zip(texts).map(|(at, text)| TextFile { name: format!("{at}.log"), text }).collect();
+    let mut reading = reading(mapping);
+    change(&mut reading);
+    with_files(texts, |files| OperationLog::read(files, &reading))
+}
+
+fn reading(mapping: serde_json::Value) -> LogReading {
     let mut reading = LogReading::default();
     reading.mapping = serde_json::from_value(mapping).expect("the mapping is well formed");
     reading.orders_by_time = true;
-    change(&mut reading);
-    OperationLog::read(&files.iter().map(|file| file as &dyn LogFile).collect::<Vec<_>>(), &reading)
+    reading
+}
+
+fn with_files<T>(texts: &[&str], read: impl FnOnce(&[&dyn LogFile]) -> T) -> T {
+    let files: Vec<TextFile<'_>> =
+        (1..).zip(texts).map(|(at, text)| TextFile { name: format!("{at}.log"), text }).collect();
+    read(&files.iter().map(|file| file as &dyn LogFile).collect::<Vec<_>>())
+}
+
+/// Judges a text in all its plausible readings. If its rows are events, they are in the order of time.
+pub fn agreed(text: &str, mapping: serde_json::Value, request: &LogRequest) -> Judged {
+    let mut reading = reading(mapping);
+    reading.orders_by_time = false;
+
+    with_files(&[text], |files| {
+        let log = OperationLog::read(files, &reading).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        let mut judged = log_check::judge(log, request).unwrap_or_else(|error| panic!("{error}\n{text}")).judged;
+        agreement::demand(&mut judged, files, &reading, request);
+        judged
+    })
+}
+
+/// Returns the verdict with its reason, and a line with what was assumed.
+pub fn with_assumed(judged: &Judged) -> String {
+    let verdict = &judged.judgement.verdict;
+    let assumed = Vec::from_iter(judged.assumed.iter().map(ToString::to_string)).join("; ");
+    format!("{}: {}\nassumed: {assumed}", verdict.name(), verdict.reason().unwrap_or_default())
+}
+
+/// Returns operations that follow each other as a log. Each row has the cells of these columns, and a client of its own
+/// unless there is a column for that.
+pub fn in_turn(columns: &str, rows: &[&str]) -> String {
+    let rows = (1..).zip(rows).map(|(at, row)| format!("{at},ok,{},{},{row}\n", 10 * at, 10 * at + 5));
+    let first = if columns.contains("process") { "" } else { "process" };
+    format!("{first},type,start,end,{columns}\n{}", String::from_iter(rows))
 }
 
 /// Returns a request for a model, or for the one that fits, with a skew in nanoseconds.

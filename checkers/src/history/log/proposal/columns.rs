@@ -27,6 +27,12 @@ const NAMES: [(Field, &[&str]); 10] = [
     (Field::Value, &["value", "body", "etag"]),
 ];
 
+/// Whole names of columns that often have keys. As parts of names they say nothing: `hostname`, `request_id`.
+const NAMES_OF_KEYS: [&str; 18] = [
+    "k", "obj", "id", "name", "item", "entity", "register", "reg", "variable", "var", "cell", "slot", "row",
+    "document", "account", "lock", "queue", "counter",
+];
+
 /// Parts of the names of columns that describe a body, and do not have it.
 const NO_VALUES: [&str; 9] = ["bytes", "size", "length", "flag", "code", "status", "time", "duration", "type"];
 /// Parts of the names of columns that describe the program which logs, or another one.
@@ -75,6 +81,18 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         columns.extend(results.map(|at| (Field::Result, at)));
     }
     columns
+}
+
+/// Returns true if a column has a name that those of this field usually have.
+pub(super) fn is_named_like(column: &str, field: Field) -> bool {
+    let parts = NAMES.iter().filter(|(other, _)| *other == field).flat_map(|(_, parts)| parts.iter());
+    let is_whole_name = || NAMES_OF_KEYS.iter().any(|name| name.eq_ignore_ascii_case(column.trim()));
+    parts.copied().any(|part| has_part(column, part)) || field == Field::Key && is_whole_name()
+}
+
+/// Returns true if its name says that a column tells who has made a call, or describes a body.
+pub(super) fn is_of_client_or_body(column: &str) -> bool {
+    is_named_like(column, Field::Process) || NO_VALUES.iter().any(|part| has_part(column, part))
 }
 
 fn free_columns(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Vec<usize> {

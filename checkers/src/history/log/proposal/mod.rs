@@ -1,6 +1,7 @@
 //! Guesses a mapping from the names of a file's columns and from its first rows.
 
 mod columns;
+mod key;
 mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +9,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
+pub(super) use self::key::likely_key;
 pub(super) use self::times::with_time_as_end;
 use super::mapping::{Field, IGNORE, Mapping};
 use super::survey::Survey;

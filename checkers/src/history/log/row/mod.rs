@@ -127,6 +127,16 @@ impl<'r> MappedRow<'r> {
         [field, Field::Value].into_iter().find(|field| self.binding.get(*field).is_some())
     }
 
+    /// Returns the field that has the answer, unless a column `result` [turns out](super::unnamed_columns) to have it.
+    pub(super) fn answer_field(&self) -> Option<Field> {
+        self.value_field(if self.binding.unnamed_result.is_some() { Field::Value } else { Field::Result })
+    }
+
+    /// Returns the fields that may have the answer.
+    pub(super) fn answer_fields(&self) -> impl Iterator<Item = Field> {
+        self.answer_field().into_iter().chain(self.binding.unnamed_result.map(|_| Field::Result))
+    }
+
     /// Returns the error for a column that the file lacks.
     pub(super) fn no_column(&self, name: &str) -> ReadError {
         self.no_column_with_advice(name, "")

@@ -6,41 +6,90 @@ use serde_json::Value;
 
 use super::MappedRow;
 use crate::history::log::details::{Detail, pack, pack_extra};
-use crate::history::log::further_expected::is_pair;
 use crate::history::log::mapping::{Field, ValueForm};
 use crate::history::log::table::ValueCell;
-use crate::history::{ReadError, csv, rules, spelling, text};
+use crate::history::log::unnamed_columns::is_pair;
+use crate::history::{Action, ReadError, csv, rules, spelling, text};
 
 impl MappedRow<'_> {
     pub(in crate::history::log) fn pack_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
-        let Some((expected, new)) = self.fields_of_cas(name) else { return self.pack_own_values(details, name) };
-        if !self.may_be_whole_cas(expected, new) {
-            let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
-            pack(details, Detail::Value, &pair.to_string());
-            return Ok(());
+        let action = Action::of(name);
+        match self.fields_of_cas(name) {
+            None => self.pack_own_values(details, action)?,
+            Some((expected, new)) if self.may_be_whole_cas(expected, new) => {
+                // A further column may have any text.
+                let old = self.parsed(expected).unwrap_or_else(|_| Value::String(self.text(expected).into_owned()));
+                let pair = Value::Array(vec![old, self.parsed(new)?]);
+                self.pack_own_values(details, action)?;
+                pack(details, Detail::WithExpected, &pair.to_string());
+            }
+            Some((expected, new)) => {
+                let pair = Value::Array(vec![self.parsed(expected)?, self.parsed(new)?]);
+                pack(details, Detail::Value, &pair.to_string());
+            }
         }
 
-        // A further column may have any text.
-        let old = self.parsed(expected).unwrap_or_else(|_| Value::String(self.text(expected).into_owned()));
-        let pair = Value::Array(vec![old, self.parsed(new)?]);
-        self.pack_own_values(details, name)?;
-        pack(details, Detail::WithExpected, &pair.to_string());
+        // An answer would take the place of the argument that a write lacks.
+        let is_empty_write = action == Some(Action::Overwrite) && self.is_blank(self.value_field(Field::Argument));
+        if !(is_empty_write && self.has_answer_without_data(action)) {
+            self.pack_further_answer(details, action);
+        }
         Ok(())
     }
 
     /// Packs the argument and the result as their columns have them.
-    fn pack_own_values(&self, details: &mut Vec<u8>, name: &str) -> Result<(), ReadError> {
+    fn pack_own_values(&self, details: &mut Vec<u8>, action: Option<Action>) -> Result<(), ReadError> {
         let argument = self.value_field(Field::Argument);
-        let result = self.value_field(Field::Result);
-
-        // What a service answers to a write is no value of the object.
-        let is_write =
-            argument.is_some() && ["write", "put", "cas"].iter().any(|known| known.eq_ignore_ascii_case(name));
-        if argument == result || is_write && self.binding.get(Field::Value).is_none() {
+        let result = self.answer_field();
+        if argument == result || self.has_answer_without_data(action) {
             return self.pack_value(details, argument, Detail::Value);
         }
+
         self.pack_value(details, argument, Detail::Argument)?;
         self.pack_value(details, result, Detail::Result)
+    }
+
+    /// What a service answers to a write is no value of the object.
+    fn has_answer_without_data(&self, action: Option<Action>) -> bool {
+        matches!(action, Some(Action::Overwrite | Action::Swap))
+            && self.binding.get(Field::Argument).is_some()
+            && self.binding.get(Field::Value).is_none()
+    }
+
+    /// Packs the cell of `result` if it says whether an update was accepted, or if it may turn out to be the answer.
+    pub(in crate::history::log) fn pack_further_answer(&self, details: &mut Vec<u8>, action: Option<Action>) {
+        if let Some(flag) = action.and_then(|action| self.flag(action)) {
+            pack(details, Detail::Flag, if flag { "true" } else { "false" });
+            return;
+        }
+        if self.binding.unnamed_result.is_none() || self.has_answer_without_data(action) {
+            return;
+        }
+
+        // A further column may have any text, and an empty cell is an answer, too.
+        let length = details.len();
+        if self.pack_value(details, Some(Field::Result), Detail::UnnamedResult).is_err() {
+            pack(details, Detail::PlainText, "");
+            pack(details, Detail::UnnamedResult, &self.text(Field::Result));
+        } else if details.len() == length {
+            pack(details, Detail::UnnamedResult, "");
+        }
+    }
+
+    /// Returns the `false` with which an update may have been refused, or the `true` that a set has answered.
+    pub(in crate::history::log) fn flag(&self, action: Action) -> Option<bool> {
+        self.binding.get(Field::Result).filter(|_| action.effect().writes())?;
+        let result = self.text(Field::Result);
+        match action {
+            // What was taken out may be a text.
+            Action::Take => self.parsed(Field::Result).ok()?.as_bool().filter(|flag| !flag),
+            Action::Add | Action::Remove
+                if self.binding.unnamed_result.is_some() && result.eq_ignore_ascii_case("true") =>
+            {
+                Some(true)
+            }
+            _ => result.eq_ignore_ascii_case("false").then_some(false),
+        }
     }
 
     /// Returns true for a `cas` whose old value can only be in `expected`.
@@ -48,17 +97,9 @@ impl MappedRow<'_> {
         self.fields_of_cas(name).is_some_and(|(expected, new)| !self.may_be_whole_cas(expected, new))
     }
 
-    /// Returns true for a `cas` whose `result` is `false`, unless that may be a value of its register.
-    pub(in crate::history::log) fn is_refused_cas(&self, name: &str) -> bool {
-        let has_false = |field: Field| self.text(field).to_lowercase().contains("false");
-        name.eq_ignore_ascii_case("cas")
-            && self.text(Field::Result).eq_ignore_ascii_case("false")
-            && ![Field::Value, Field::Argument, Field::Expected].into_iter().any(has_false)
-    }
-
     /// Returns the field `expected` and that of the argument, if the row is a `cas` and has both.
     fn fields_of_cas(&self, name: &str) -> Option<(Field, Field)> {
-        self.binding.get(Field::Expected).filter(|_| name.eq_ignore_ascii_case("cas"))?;
+        self.binding.get(Field::Expected).filter(|_| Action::of(name) == Some(Action::Swap))?;
         Some((Field::Expected, self.value_field(Field::Argument)?))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate::{Assumption, Assumptions, Criterion, Request};
+use grudge_checkers::gate::{Assumption, Assumptions, Criterion, FalseAnswers, Request};
 use grudge_checkers::history::log::{ClockOwner, Field, TimeUnit, ValueForm};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::model::{FailedCas, NullReads, ToldRules};
@@ -70,7 +70,8 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, value_name = "SIZE", value_parser = bytes::parse_size)]
     memory: Option<usize>,
 
-    /// Initial value of a register, a counter or a bank, as JSON [default: null; for Jepsen's EDN histories 0]
+    /// Initial state of each object, as JSON: a value, or the list of the elements of a set, queue or stack [default:
+    /// empty; for registers in Jepsen's EDN histories 0]
     #[arg(long, value_name = "VALUE", value_parser = parse_json, help_heading = MODEL)]
     initial: Option<Value>,
     /// The history begins after its registers were first written, so each may have held any value
@@ -79,6 +80,10 @@ pub(in crate::cli) struct CheckArgs {
     /// How to use a failed compare-and-set: ignore it (drop), or conclude that the value was another one (observe)
     #[arg(long, value_name = "HOW", value_enum, default_value = "drop", help_heading = MODEL)]
     failed_cas: FailedCasArg,
+    /// What it means if an update is `ok` with the answer `false`: that it was refused (refusal), or that it has taken
+    /// effect and returned that value (value) [default: refusal]
+    #[arg(long, value_name = "HOW", value_enum, help_heading = MODEL)]
+    false_answers: Option<FalseAnswersArg>,
     /// Number of permits of a semaphore
     #[arg(long, value_name = "N", default_value_t = 1, help_heading = MODEL)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
@@ -103,6 +108,9 @@ pub(in crate::cli) struct CheckArgs {
     /// Read a column or member of another name as a field of the history, as in client=process; can be repeated
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = parse_field_mapping, help_heading = INPUT)]
     pub(super) map: Vec<MappedColumn>,
+    /// Use no column for this field, although one has its name or looks like it, as in result or key; can be repeated
+    #[arg(long, value_name = "FIELD", value_parser = parse_field, help_heading = INPUT)]
+    pub(super) without: Vec<Field>,
     /// How values are written: as JSON or bare words (json), or as plain text (text) [default: json]
     #[arg(long, value_name = "FORM", value_parser = parse_word::<ValueForm>, help_heading = INPUT)]
     pub(super) values: Option<ValueForm>,
@@ -166,6 +174,12 @@ enum NullReadsArg {
     Ignore,
 }
 
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FalseAnswersArg {
+    Refusal,
+    Value,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum FailedCasArg {
     Drop,
@@ -192,6 +206,7 @@ impl CheckArgs {
         let has_mapping = self.mapping.is_some()
             || self.preset.is_some()
             || self.clocks.is_some()
+            || !self.without.is_empty()
             || self.map.iter().any(|mapped| of_logs.contains(&mapped.field));
         let has_other_forms = self.values == Some(ValueForm::Text) || self.time_unit.is_some();
         let has_unknown_initial = self.unknown_initial && self.to.is_none();
@@ -203,6 +218,7 @@ impl CheckArgs {
         let others = [
             ("--model", self.model.is_some()),
             ("--model-program", self.model_program.is_some()),
+            ("--false-answers", self.false_answers.is_some()),
             ("--clock-skew", self.clock_skew.is_some()),
             ("--clock-drift", self.clock_drift.is_some()),
             ("--find-skew", self.find_skew),
@@ -217,7 +233,10 @@ impl CheckArgs {
     /// Returns true if no option says what to check, or how to read it.
     pub(super) fn is_plain(&self) -> bool {
         let has_assumptions = self.initial.is_some() || self.null_reads.is_some() || self.total.is_some();
-        let has_rules = self.failed_cas != FailedCasArg::Drop || self.permits != 1 || self.one_version_counter;
+        let has_rules = self.failed_cas != FailedCasArg::Drop
+            || self.permits != 1
+            || self.one_version_counter
+            || self.false_answers.is_some();
         let has_input = !self.map.is_empty() || self.independent.is_some() || self.needs_log();
         !(self.model.is_some() || self.model_program.is_some() || has_assumptions || has_rules || has_input)
     }
@@ -274,6 +293,10 @@ impl CheckArgs {
             NullReadsArg::Empty => NullReads::FoundNothing,
             NullReadsArg::Ignore => NullReads::TellNothing,
         });
+        assumptions.false_answers = self.false_answers.map(|meaning| match meaning {
+            FalseAnswersArg::Refusal => FalseAnswers::Refusal,
+            FalseAnswersArg::Value => FalseAnswers::Value,
+        });
         assumptions.failed_cas = match self.failed_cas {
             FailedCasArg::Drop => FailedCas::TellsNothing,
             FailedCasArg::Observe => FailedCas::FoundAnother,
@@ -292,12 +315,14 @@ fn parse_checker(name: &str) -> Result<Checker, String> {
 fn parse_field_mapping(text: &str) -> Result<MappedColumn, String> {
     let parts = text.rsplit_once('=').filter(|(column, _)| !column.is_empty());
     let (column, field) = parts.ok_or("expected COLUMN=FIELD, as in client=process")?;
+    Ok(MappedColumn { column: column.to_owned(), field: parse_field(field)? })
+}
 
-    let field = parse_word(field).map_err(|_| {
+fn parse_field(name: &str) -> Result<Field, String> {
+    parse_word(name).map_err(|_| {
         let fields = Field::ALL.map(|field| field.to_string()).join(", ");
-        format!("`{field}` is no field of a history; the fields are {fields}")
-    })?;
-    Ok(MappedColumn { column: column.to_owned(), field })
+        format!("`{name}` is no field of a history; the fields are {fields}")
+    })
 }
 
 /// Parses a word as a mapping file would have it.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate::Judged;
+use grudge_checkers::gate::{Assumed, Judged};
 use grudge_checkers::judgement::{Decider, Judgement};
 use grudge_checkers::log_check::ClockOffset;
 use grudge_checkers::verdict::Verdict;
@@ -38,6 +38,9 @@ pub(super) struct CheckedHistory {
     seconds: f64,
     /// The peak memory of this process so far, for all files together.
     peak_memory_bytes: u64,
+    /// What the history leaves open, and was decided without the user.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    assumptions: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) notes: Vec<String>,
     /// Number of operations that were linearized before the search ended.
@@ -70,6 +73,8 @@ impl CheckedHistory {
         let Judgement { mut verdict, deciders, operations, orders: _, prefix, notes } = judged.judgement;
         let proof = match proof {
             None => None,
+            // What was verified may be a verdict that has been withdrawn since.
+            Some(Ok(_)) if matches!(verdict, Verdict::Unknown { .. }) => Some(describe_proof(Proof::Nothing)),
             Some(Ok(proof)) => Some(describe_proof(proof)),
             Some(Err(problem)) => {
                 let reason =
@@ -90,7 +95,8 @@ impl CheckedHistory {
         let findings = Finding::all_of(&record);
         let CheckRecord { verdict, anomaly, detail, .. } = record;
         let bare = CheckedHistory::bare(file, checker, verdict, operations);
-        CheckedHistory { anomaly, detail, findings, deciders, notes, ordered, proof, ..bare }
+        let assumptions = judged.assumed.iter().map(Assumed::to_string).collect();
+        CheckedHistory { anomaly, detail, findings, deciders, assumptions, notes, ordered, proof, ..bare }
     }
 
     /// Combines the checks of a run.
@@ -112,6 +118,7 @@ impl CheckedHistory {
             deciders: BTreeMap::new(),
             seconds: 0.0,
             peak_memory_bytes: 0,
+            assumptions: Vec::new(),
             notes: Vec::new(),
             ordered: None,
             proof: None,
@@ -130,12 +137,17 @@ impl CheckedHistory {
         explaining_skew: Option<Duration>,
         clock_offsets: Vec<ClockOffset>,
     ) -> CheckedHistory {
-        let explaining_skew_seconds = explaining_skew.map(|skew| skew.as_secs_f64());
+        let is_invalid = matches!(self.verdict, Verdict::Invalid { .. });
+        let explaining_skew_seconds = explaining_skew.filter(|_| is_invalid).map(|skew| skew.as_secs_f64());
         CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, clock_offsets, ..self }
     }
 
     pub(super) fn keyed(self, is_keyed: bool) -> CheckedHistory {
         CheckedHistory { is_keyed, ..self }
+    }
+
+    pub(super) fn assume(&mut self, assumed: &Assumed) {
+        self.assumptions.push(assumed.to_string());
     }
 
     /// Adds the time that the check has taken, and the memory so far.
@@ -169,6 +181,10 @@ impl CheckedHistory {
 
         if let Some(proof) = &self.proof {
             let _ = writeln!(text, "  verification: {proof}");
+        }
+
+        if !self.assumptions.is_empty() {
+            let _ = writeln!(text, "  assumed: {}", escaped(&self.assumptions.join("; ")));
         }
 
         for note in &self.notes {

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use grudge_checkers::history::{Format, Recording};
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::text::escaped;
 use grudge_testbed::store::compression::{Compression, Content};
 
 use super::{Task, logs};
@@ -32,6 +33,10 @@ pub(super) fn run(task: &Task<'_>, to: &Path) -> Result<Exit, Failure> {
 
         // The rows have no order, so a part of them is no history.
         let log = logs::read(task, &reading)?;
+        for assumed in log.assumed() {
+            tracing::warn!("the conversion has assumed that {}", escaped(&assumed.to_string()));
+        }
+
         return match log.damage() {
             Some(damage) => {
                 Err(Failure::BadArguments(format!("the history is malformed ({damage}); nothing was written")))

@@ -3,12 +3,13 @@
 use grudge_checkers::gate::{self, Judged, Refusal};
 use grudge_checkers::history::Recording;
 use grudge_checkers::history::log::written_rows;
+use grudge_checkers::log_check::LogRequest;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::exit::Failure;
 
 use super::checked::CheckedHistory;
 use super::progress::ShownRead;
-use super::{Task, draw, own_checks};
+use super::{Task, draw, logs, own_checks};
 
 pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let Task { args, readings, inputs, .. } = task;
@@ -21,10 +22,15 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let request = args.request(recording.is_jepsen())?;
     let mut judged = match (task.timed(|| gate::judge(&recording, &request)), &run) {
         (Ok(judged), Some(run)) if is_undecided_log(&judged) => return own_checks::check(run, args),
+        (Ok(judged), _) if judged.criterion.needs_log(&request.assumptions) => return logs::check(task),
         (Ok(judged), _) => judged,
         (Err(Refusal::NoModel(_)), Some(run)) => return own_checks::check(run, args),
         (Err(refusal), _) => return Err(task.refused(&refusal)),
     };
+
+    let mut of_log = LogRequest::default();
+    of_log.request = request.clone();
+    task.demand_agreement(&mut judged, &of_log, recording.is_keyed());
 
     let judgement = &mut judged.judgement;
     judgement.notes.extend(task.unsplit_note(recording.is_keyed()));

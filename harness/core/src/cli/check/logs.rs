@@ -6,8 +6,9 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::Context;
+use grudge_checkers::gate::Choice;
 use grudge_checkers::history::log::{
-    Field, LogError, LogFile, LogReading, Mapping, OperationLog, RowPlace, ValueForm, written_rows,
+    Field, LogError, LogReading, Mapping, OperationLog, RowPlace, ValueForm, written_rows,
 };
 use grudge_checkers::log_check::{self, JudgedLog, LogRequest};
 use grudge_checkers::verdict::Verdict;
@@ -48,6 +49,15 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     // A verification has no limit of time.
     let judge = || log_check::judge(log, &request);
     let mut judged = if args.verify { judge() } else { task.timed(judge) }.map_err(|refusal| task.refused(&refusal))?;
+
+    match (task.demand_agreement(&mut judged.judged, &request, is_keyed), &judged.judged.judgement.verdict) {
+        // A skew means nothing without the unit of the times, so the arguments are incomplete.
+        (Some(Choice::TimeUnit(_)), Verdict::Unknown { reason }) => {
+            return Err(Failure::BadArguments(format!("{}: {reason}", task.name())));
+        }
+        (Some(_), _) => judged.clock_offsets.clear(),
+        (None, _) => {}
+    }
     judged.judged.judgement.notes.extend(task.unsplit_note(is_keyed));
 
     if matches!(judged.judged.judgement.verdict, Verdict::Invalid { .. }) && args.preset.is_none() {
@@ -94,8 +104,7 @@ pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog
 }
 
 pub(super) fn read_without_advice(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, LogError> {
-    let files: Vec<&dyn LogFile> = task.inputs.iter().map(|input| input as &dyn LogFile).collect();
-    OperationLog::read(&files, reading)
+    OperationLog::read(&task.files(), reading)
 }
 
 fn draw(folder: &Path, task: &Task<'_>, judged: &JudgedLog) -> Result<(), Failure> {

@@ -87,6 +87,7 @@ pub(super) fn with_options(mut mapping: Mapping, args: &CheckArgs) -> LogReading
     mapping.values = args.values.unwrap_or(mapping.values);
     mapping.time_unit = args.time_unit.or(mapping.time_unit);
     mapping.clocks = args.clocks.or(mapping.clocks);
+    mapping.columns.extend(args.without.iter().map(|field| (*field, String::new())));
 
     let mut reading = LogReading::default();
     reading.mapping = mapping;

@@ -8,9 +8,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use anyhow::Context;
+use grudge_checkers::agreement;
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate::Refusal;
-use grudge_checkers::history::log::{LogReading, Survey};
+use grudge_checkers::gate::{Assumed, Choice, Judged, Refusal};
+use grudge_checkers::history::log::{LogFile, LogReading, Survey};
+use grudge_checkers::log_check::LogRequest;
 use grudge_checkers::verdict::Verdict;
 use rayon::prelude::*;
 
@@ -184,13 +186,14 @@ impl<'a> Task<'a> {
     /// value, so it gets those if it does not accept their halves.
     fn check(mut self) -> Result<CheckedHistory, Failure> {
         let mut first = self.check_as_read()?;
-        if !first.is_keyed || self.args.independent.is_some() || self.args.model_program.is_none() {
+        if !first.is_keyed || self.args.independent.is_some() {
             return Ok(first);
         }
 
-        first.notes.push(
-            "the values were taken for pairs of key and value; `--independent=false` keeps them whole".to_owned(),
-        );
+        first.assume(&Assumed::unless("each value is a pair of key and value", "--independent=false"));
+        if self.args.model_program.is_none() {
+            return Ok(first);
+        }
         if first.verdict == Verdict::Valid || self.begun.elapsed() > self.args.time_limit() / 2 {
             return Ok(first);
         }
@@ -198,7 +201,8 @@ impl<'a> Task<'a> {
         self.readings.of_log.keyed = Some(false);
         self.readings.of_events.keyed = Some(false);
         let Ok(mut second) = self.check_as_read() else { return Ok(first) };
-        second.notes.push("the model did not accept the values as pairs of key and value, so it got them whole; `--independent=false` says so".to_owned());
+        let statement = "each pair is one value, since the model did not accept it as key and value";
+        second.assume(&Assumed::unless(statement, "--independent"));
 
         Ok(match (&first.verdict, &second.verdict) {
             (_, Verdict::Valid) | (Verdict::Unknown { .. }, Verdict::Invalid { .. }) => second,
@@ -212,6 +216,19 @@ impl<'a> Task<'a> {
             Some(watchdog) => watchdog.guard(check, |reason| self.give_up(reason)),
             None => check(),
         }
+    }
+
+    fn files(&self) -> Vec<&dyn LogFile> {
+        self.inputs.iter().map(|input| input as &dyn LogFile).collect()
+    }
+
+    /// Withdraws a verdict unless all plausible readings of the files give it, and returns a choice that does not.
+    fn demand_agreement(&self, judged: &mut Judged, request: &LogRequest, is_keyed: bool) -> Option<Choice> {
+        let mut reading = self.readings.of_log.clone();
+        reading.keyed = is_keyed.then_some(true).or(reading.keyed);
+
+        // The further readings have a time limit of their own, so that a slow first one does not leave them undecided.
+        self.timed(|| agreement::demand(judged, &self.files(), &reading, request))
     }
 
     /// Prints that the verdict is unknown, and ends the program, since a checker cannot be stopped.

@@ -3,17 +3,20 @@
 //! The guess may change while the history is read: `read` and `write` are those of a register until a `cas` comes. So
 //! [`judge`] begins with the checker that fits the first events, and begins again where a later event does not fit.
 
+mod lock_numbers;
+
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 
 use serde_json::Value;
 
+use self::lock_numbers::{LockNumbers, NumberMeaning};
 use crate::checker::Checker;
-use crate::gate::{Judged, Pass, Refusal};
+use crate::gate::{Assumed, Choice, Judged, Pass, Refusal};
 use crate::history::{Event, Kind, Process, ReadError, Recording, rules};
 use crate::judgement::Judgement;
 use crate::linearizability::Limits;
-use crate::model::Parameters;
+use crate::model::{Named, Parameters};
 
 /// The names and value hints of the clients' operations so far, and the checker that fits them.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +24,7 @@ pub struct Guess {
     names: BTreeSet<String>,
     hints: BTreeSet<ValueHint>,
     additions: Additions,
+    lock_numbers: LockNumbers,
     /// True if the order of the events is no order in time.
     lacks_times: bool,
     checker: Option<Checker>,
@@ -35,7 +39,7 @@ enum ValueHint {
     Step,
     /// A step `["send", key, message]` or `["poll"]`.
     Message,
-    /// A lock was granted with a token.
+    /// A lock was granted with a number, which may be a token.
     Token,
     /// A lock was granted with more than a token, as other systems' fenced locks are.
     Grant,
@@ -180,7 +184,7 @@ impl Guess {
         is_new_hint |= compound_hint(event).is_some_and(|hint| self.hints.insert(hint));
         is_new_hint |= event.is_final() && self.hints.insert(ValueHint::Final);
 
-        let is_clearer = self.additions.push(event);
+        let is_clearer = self.additions.push(event) | self.lock_numbers.push(event);
 
         // Most events show nothing new, and then the guess stays.
         if !is_new_name && !is_new_hint && !is_clearer {
@@ -200,6 +204,24 @@ impl Guess {
     #[must_use]
     pub fn checker(&self) -> Option<Checker> {
         self.checker
+    }
+
+    /// Returns what it has assumed, if the operations fit several checkers.
+    pub(crate) fn assumed(&self) -> Option<Assumed> {
+        let [plain, fenced] = [Named::Mutex, Named::FencedMutex].map(Checker::Linearizable);
+        let is_lock = self.checker == Some(plain) || self.checker == Some(fenced);
+        if !is_lock || !self.hints.contains(&ValueHint::Token) || self.names.contains("prove") {
+            return None;
+        }
+
+        let are_tokens = "`acquire` returns fencing tokens";
+        Some(match self.lock_numbers.meaning() {
+            NumberMeaning::Tokens => Assumed::unless(are_tokens, Choice::Model(plain)),
+            NumberMeaning::Open => Assumed::in_doubt(are_tokens, Choice::Model(fenced), vec![Choice::Model(plain)]),
+            NumberMeaning::NoTokens | NumberMeaning::Flags => {
+                Assumed::unless("the numbers that `acquire` returns are no fencing tokens", Choice::Model(fenced))
+            }
+        })
     }
 
     /// Returns the names of the operations so far.
@@ -235,7 +257,11 @@ impl Guess {
             "mutex" if shows(ValueHint::Grant) => None,
             "priority-queue" if shows(ValueHint::Unordered) => None,
             "priority-queue" if shows(ValueHint::Row) => Some("adya-g2"),
-            "mutex" if shows(ValueHint::Token) => Some("fenced-mutex"),
+            "mutex" if shows(ValueHint::Token) => match self.lock_numbers.meaning() {
+                NumberMeaning::Tokens | NumberMeaning::Open => Some("fenced-mutex"),
+                NumberMeaning::NoTokens => Some("mutex"),
+                NumberMeaning::Flags => None,
+            },
             // Either the last element or the sum of all: the user has to choose.
             "set" if shows(ValueHint::Number) && self.additions.are_unclear() => None,
             "set" | "counter" if shows(ValueHint::Number) && shows(ValueHint::Final) => Some("pn-counter"),
@@ -267,6 +293,7 @@ fn compound_hint(event: &Event) -> Option<ValueHint> {
         ("read", Kind::Ok) => Compound::of(&event.value).map(ValueHint::Read),
         ("write", _) => Compound::of(&event.value).map(ValueHint::Written),
         ("cas", _) => event.value.as_array()?.iter().find_map(Compound::of).map(ValueHint::Written),
+        ("put", Kind::Ok) if event.value.is_boolean() => None,
         ("get" | "put", _) => (!event.value.is_null() && !event.value.is_string()).then_some(ValueHint::NoText),
         ("insert", Kind::Invoke) if event.value.is_number() => None,
         ("insert", Kind::Invoke) => Some(if is_row(&event.value) { ValueHint::Row } else { ValueHint::Unordered }),

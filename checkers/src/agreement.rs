@@ -1,0 +1,116 @@
+//! The rule for files that can be read in several ways: a verdict needs all plausible readings to agree.
+//!
+//! A check takes one reading, and lists what it has [assumed](Judged::assumed). [`demand`] then judges the files in each
+//! other plausible way. If one gives another verdict, the result is `unknown`, and names the options that choose.
+
+use std::time::Instant;
+
+use crate::gate::{Choice, Criterion, Doubt, Judged};
+use crate::history::log::{LogFile, LogReading, OperationLog, Survey};
+use crate::log_check::{self, LogRequest};
+use crate::verdict::Verdict;
+
+/// Withdraws the verdict on some files unless all their plausible readings give it. Returns a choice that gives another.
+///
+/// The further readings share the time limit of the request.
+pub fn demand(
+    judged: &mut Judged,
+    files: &[&dyn LogFile],
+    reading: &LogReading,
+    request: &LogRequest,
+) -> Option<Choice> {
+    if let Some(file) = files.first().filter(|_| reading.keyed != Some(true)) {
+        judged.assumed.extend(Survey::of(*file, &reading.mapping).assumed_key(&reading.mapping));
+    }
+
+    // Nothing has been claimed, and what was assumed already names the options.
+    if matches!(judged.judgement.verdict, Verdict::Unknown { .. }) {
+        return None;
+    }
+
+    let readings = Readings { files, reading, request, began: Instant::now() };
+    let Dissent { taken, choices, verdict } = readings.dissent(&doubts(judged), &[], &judged.judgement.verdict)?;
+
+    let options = |choices: &[Choice]| Vec::from_iter(choices.iter().map(Choice::to_string)).join(" ");
+    judged.withdraw(format!(
+        "the history can be read in several ways: it is {} with `{}`, but {} with `{}`; choose one",
+        judged.judgement.verdict.name(),
+        options(&taken),
+        verdict.name(),
+        options(&choices),
+    ));
+    choices.into_iter().next_back()
+}
+
+fn doubts(judged: &Judged) -> Vec<Doubt> {
+    judged.assumed.iter().filter_map(|assumed| assumed.doubt.clone()).collect()
+}
+
+/// A reading with another verdict than the first.
+struct Dissent {
+    /// The choices that make the first reading.
+    taken: Vec<Choice>,
+    /// Those that make this one. The last of them has changed the verdict.
+    choices: Vec<Choice>,
+    verdict: Verdict,
+}
+
+struct Readings<'a> {
+    files: &'a [&'a dyn LogFile],
+    reading: &'a LogReading,
+    request: &'a LogRequest,
+    began: Instant,
+}
+
+impl Readings<'_> {
+    /// Tries all ways to settle some doubts, after the `settled` choices have given the `expected` verdict.
+    fn dissent(&self, open: &[Doubt], settled: &[Choice], expected: &Verdict) -> Option<Dissent> {
+        let taken = Vec::from_iter(settled.iter().chain(open.iter().map(|doubt| &doubt.taken)).cloned());
+
+        for (at, doubt) in open.iter().enumerate() {
+            for other in &doubt.others {
+                let mut choices = taken[..settled.len() + at].to_vec();
+                choices.push(other.clone());
+
+                // A reading by which the files are no history is not plausible.
+                let Some(judged) = self.judge(&choices) else { continue };
+                if judged.judgement.verdict.name() != expected.name() {
+                    return Some(Dissent { taken, choices, verdict: judged.judgement.verdict });
+                }
+
+                // Another reading may raise further questions.
+                let mut further = open[at + 1..].to_vec();
+                let is_new = |new: &Doubt| open.iter().all(|known| known.taken != new.taken);
+                further.extend(doubts(&judged).into_iter().filter(is_new));
+
+                if let Some(dissent) = self.dissent(&further, &choices, expected) {
+                    return Some(dissent);
+                }
+            }
+        }
+        None
+    }
+
+    fn judge(&self, choices: &[Choice]) -> Option<Judged> {
+        let mut reading = self.reading.clone();
+        let mut request = LogRequest { finds_skew: false, verifies: false, ..self.request.clone() };
+        request.request.limits.time = request.request.limits.time.saturating_sub(self.began.elapsed());
+
+        for choice in choices {
+            match choice {
+                Choice::Column(column, field) => {
+                    reading.mapping.columns.insert(*field, column.clone());
+                }
+                Choice::Without(field) => {
+                    reading.mapping.columns.insert(*field, String::new());
+                }
+                Choice::Model(checker) => request.request.criterion = Some(Criterion::Checker(*checker)),
+                Choice::TimeUnit(unit) => reading.mapping.time_unit = Some(*unit),
+                Choice::FalseAnswers(meaning) => request.request.assumptions.false_answers = Some(*meaning),
+            }
+        }
+
+        let log = OperationLog::read(self.files, &reading).ok()?;
+        log_check::judge(log, &request).ok().map(|judged| judged.judged)
+    }
+}

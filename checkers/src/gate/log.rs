@@ -1,0 +1,99 @@
+//! The rules of the gate that change the operations of a log, which is then checked many times and in many ways.
+
+use std::collections::BTreeSet;
+
+use super::assumed::Seen;
+use super::initial::{self, Filling};
+use super::refusals::{RefusalTally, Refusals};
+use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged};
+use crate::checker::Checker;
+use crate::guess::Guess;
+use crate::history::log::OperationLog;
+use crate::history::{Event, Kind};
+use crate::log_check::LogRequest;
+use crate::model::Named;
+
+/// The gate for one log.
+pub(crate) struct LogGate {
+    /// The request without what the operations of the log now express.
+    pub(crate) request: LogRequest,
+    assumed: Vec<Assumed>,
+}
+
+impl LogGate {
+    /// Lets the refusals of a log fail, and adds the operations that make its initial state.
+    pub(crate) fn prepare(log: &mut OperationLog, criterion: &Criterion, request: &LogRequest) -> LogGate {
+        let mut stated = request.request.assumptions.clone();
+        stated.is_jepsen |= log.is_jepsen();
+
+        let is_lock = matches!(criterion.checker(), Some(Checker::Linearizable(Named::Mutex | Named::FencedMutex)));
+        let guess = (is_lock && request.request.criterion.is_none()).then(|| guess_in_order_of_time(log));
+
+        let mut request = request.clone();
+        request.request.assumptions.false_answers = Some(FalseAnswers::Value);
+        if let Some(filling) = Filling::of(criterion, &stated) {
+            fill(log, &filling);
+            request.request.assumptions.initial = None;
+        }
+
+        let refusals = fail_refusals(log, criterion, &stated);
+        let seen = Seen { guess: guess.as_ref(), refusals, has_keyed_versions: log.has_keyed_versions() };
+
+        let mut assumed = log.assumed().to_vec();
+        assumed.extend(log.assumed_unit(request.clock_skew).filter(|_| criterion.profile().uses_real_time()));
+        assumed.extend(seen.assumed(criterion, &stated));
+        LogGate { request, assumed }
+    }
+
+    /// Lets a verdict stand as far as the checker has used what the user said, and adds what was assumed.
+    pub(crate) fn admit(&self, mut judged: Judged) -> Judged {
+        initial::admit(&mut judged, &self.request.request.assumptions);
+        judged.assumed.clone_from(&self.assumed);
+        judged
+    }
+}
+
+/// Whether the numbers of a lock are tokens shows in their order, which the rows of a log need not have.
+fn guess_in_order_of_time(log: &OperationLog) -> Guess {
+    let mut ops = Vec::from_iter(log.ops());
+    ops.sort_by_key(|op| log.op(*op).end);
+
+    let mut guess = Guess::default();
+    for event in ops.into_iter().flat_map(|op| log.events_of(op)) {
+        guess.push(&event);
+    }
+    guess
+}
+
+fn fill(log: &mut OperationLog, filling: &Filling<'_>) {
+    let mut keys = BTreeSet::new();
+    let mut call = Event::empty();
+    for op in log.ops() {
+        log.fill(op, false, &mut call);
+        keys.insert(call.key.take().unwrap_or_default());
+    }
+
+    for key in keys {
+        log.add_earlier_sequence(filling.operation, &key, filling.arguments);
+    }
+}
+
+fn fail_refusals(log: &mut OperationLog, criterion: &Criterion, stated: &Assumptions) -> RefusalTally {
+    let mut refusals = Refusals::new(criterion, stated);
+    let ops = log.ops_with_false();
+    let mut event = Event::empty();
+
+    // Rows have no order, so the first round only finds out whether `false` was stored.
+    for is_last_round in [false, true] {
+        refusals.tally = RefusalTally::default();
+        for &op in &ops {
+            log.fill(op, false, &mut event);
+            refusals.push(&event);
+            log.fill(op, true, &mut event);
+            if refusals.push(&event) && is_last_round {
+                log.set_outcome(op, Kind::Fail);
+            }
+        }
+    }
+    refusals.tally
+}

@@ -1,0 +1,160 @@
+//! Files that can be read in several ways get a verdict only if all plausible readings agree.
+
+use serde_json::{Value, json};
+
+use crate::common::logs::{agreed, in_turn, request, with_assumed};
+
+fn said(columns: &str, rows: &[&str], model: Option<&str>, mapping: Value) -> String {
+    with_assumed(&agreed(&in_turn(columns, rows), mapping, &request(model, 0)))
+}
+
+#[track_caller]
+fn assert_says(columns: &str, rows: &[&str], verdict: &str, part: &str) {
+    let said = said(columns, rows, None, json!({}));
+    assert!(said.starts_with(verdict) && said.contains(part), "{rows:?}: {said}");
+}
+
+#[test]
+fn two_columns_with_other_answers_need_a_choice() {
+    let rows = ["write,1,", "read,1,1", "write,2,", "read,2,1"];
+    assert_says("f,value,result", &rows, "unknown", "invalid with `--map result=result`, but valid with `--without");
+
+    for (column, verdict) in [("result", "invalid"), ("", "valid")] {
+        let said = said("f,value,result", &rows, None, json!({ "columns": { "result": column } }));
+        assert!(said.starts_with(verdict) && said.ends_with("assumed: "), "{said}");
+    }
+}
+
+#[test]
+fn a_wrong_result_is_not_hidden_by_the_value_beside_it() {
+    for rows in [
+        &["write,1,OK", "read,1,9"][..],
+        &["write,1,", "read,1,1", "write,2,", "read,2,"],
+        &["enqueue,1,true", "enqueue,2,true", "dequeue,1,2"],
+        &["add,2,", "add,2,", "read,4,2"],
+    ] {
+        let said = said("f,value,result", rows, None, json!({}));
+        assert!(!said.starts_with("valid"), "{rows:?}: {said}");
+    }
+}
+
+#[test]
+fn readings_that_agree_give_their_verdict() {
+    let rows = ["write,1,", "write,2,", "write,3,", "read,1,2"];
+    assert_says("f,value,result", &rows, "invalid", "`result` has the answers (confirm it with `--map result=result`");
+}
+
+#[test]
+fn a_column_that_makes_no_sense_as_answers_is_no_reading() {
+    for (rows, assumed) in [
+        (&["write,1,success", "read,1,success"][..], "does not have"),
+        (&["write,1,", "read,1,hit", "write,2,", "read,2,miss"], "does not have"),
+        (&["write,1,1", "write,2,1", "read,2,1"], "does not have"),
+        (&["write,true,true", "write,false,true", "read,false,true"], "does not have"),
+        (&["write,1,", "read,-,1"], "`result` has"),
+        (&["write,0,", "read,0,0", "write,1,", "read,0,1"], "`result` has"),
+        (&["add,2,2", "add,3,5", "read,,5"], "`result` has"),
+    ] {
+        assert_says("f,value,result", rows, "valid", assumed);
+    }
+}
+
+#[test]
+fn a_column_that_may_have_keys_needs_a_choice() {
+    for column in ["object", "item", "Path"] {
+        let columns = format!("f,{column},value");
+        let option = format!("`--map {column}=key`");
+        assert_says(&columns, &["write,x,1", "write,y,2", "read,x,1"], "unknown", &format!("but valid with {option}"));
+
+        let hidden = ["write,x,1", "write,y,1", "write,x,2", "write,y,1", "read,x,1"];
+        assert_says(&columns, &hidden, "unknown", &format!("but invalid with {option}"));
+    }
+}
+
+#[test]
+fn many_values_show_a_column_with_keys_whatever_its_name_is() {
+    let round = |at: usize| {
+        [("write", 0), ("write", 1), ("read", 0), ("read", 1)].map(|(f, key)| format!("{f},{key},{}", 2 * at + key))
+    };
+    let rows = Vec::from_iter((0..10).flat_map(round));
+    let rows = Vec::from_iter(rows.iter().map(String::as_str));
+    assert_says("f,seat,value", &rows, "unknown", "`--map seat=key`");
+    assert_says("f,host,value", &rows, "invalid", "");
+}
+
+#[test]
+fn a_column_that_only_has_the_name_of_keys_is_no_reading() {
+    assert_says("f,path,value", &["enqueue,/in,1", "dequeue,/out,1"], "valid", "");
+    assert_says("f,request_key,value", &["write,a,1", "write,b,2", "read,c,1"], "invalid", "");
+}
+
+#[test]
+fn pairs_are_split_only_if_a_read_asks_for_a_key() {
+    let [empty, full] = [r#""[""ann"",null]""#, r#""[""bob"",2]""#];
+    let rows = [format!("write,{empty}"), format!("write,{full}"), format!("read,{empty}")];
+    assert_says("f,value", &rows.each_ref().map(String::as_str), "invalid", "`--independent`");
+    assert_says("f,value", &[&rows[1], &rows[2]], "valid", "");
+}
+
+#[test]
+fn a_number_that_never_changes_is_no_fencing_token() {
+    assert_says("f,value", &["acquire,1", "release,1", "acquire,1", "release,1"], "valid", "`--model fenced-mutex`");
+    assert_says("f,value", &["acquire,200", "acquire,200"], "invalid", "");
+}
+
+#[test]
+fn a_few_numbers_of_a_lock_may_be_tokens_or_not() {
+    assert_says("f,value", &["acquire,7", "release,7", "acquire,3"], "unknown", "but valid with `--model mutex`");
+    assert_says("f,value", &["acquire,3", "acquire,7"], "unknown", "but invalid with `--model mutex`");
+    assert_says("f,value", &["acquire,7", "prove,7", "release,7", "acquire,3"], "invalid", "");
+    assert_says("f,value,version", &["acquire,7,7", "release,7,", "acquire,3,3"], "invalid", "");
+}
+
+#[test]
+fn numbers_that_grow_steadily_are_tokens() {
+    let rows = Vec::from_iter((1..=12).chain([5]).flat_map(|at| [format!("acquire,{at}"), format!("release,{at}")]));
+    assert_says("f,value", &Vec::from_iter(rows.iter().map(String::as_str)), "invalid", "fencing tokens");
+}
+
+#[test]
+fn a_skew_that_dwarfs_the_calls_needs_the_unit_of_the_times() {
+    let judged = |scale: u64, mapping| {
+        let rows = [("a", "write,1", 0), ("a", "write,2", 2), ("b", "read,1", 4)]
+            .map(|(client, row, at)| format!("{client},ok,{row},{},{}\n", at * scale, (at + 1) * scale));
+        let file = format!("process,type,f,value,start,end\n{}", rows.concat());
+        with_assumed(&agreed(&file, mapping, &request(None, 5_000_000)))
+    };
+
+    let said = judged(100, json!({}));
+    assert!(said.starts_with("unknown") && said.contains("but invalid with `--time-unit ms`"), "{said}");
+    assert!(judged(100, json!({ "time-unit": "ns" })).starts_with("valid"));
+    assert!(judged(1_000_000, json!({})).starts_with("valid"), "these are usual calls in nanoseconds");
+}
+
+fn of_versions(rows: &[&str], model: &str) -> String {
+    said("process,f,key,value,version", rows, Some(model), json!({}))
+}
+
+#[test]
+fn versions_are_compared_within_each_key() {
+    let rows = ["a,write,x,1,7", "a,write,y,1,1", "b,read,x,1,7", "b,read,y,1,1"];
+    let said = of_versions(&rows, "ladder");
+    assert!(said.starts_with("valid") && said.contains("each key counts its own versions"), "{said}");
+
+    let said = of_versions(&[&rows[..], &["a,write,x,2,6"]].concat(), "ladder");
+    assert!(said.starts_with("invalid"), "{said}");
+}
+
+#[test]
+fn versions_that_may_begin_again_or_never_change_accuse_nobody() {
+    for rows in [
+        &["a,write,x,1,1", "a,write,x,2,2", "a,delete,x,,", "a,write,x,3,1", "b,read,x,3,1"][..],
+        &["a,write,x,1,3", "a,write,x,2,3", "b,read,x,2,3"],
+    ] {
+        let said = of_versions(rows, "linearizable");
+        assert!(said.starts_with("unknown") && said.contains("`--without version`"), "{said}");
+
+        let stale = of_versions(&[rows, &["b,read,x,1,1"]].concat(), "linearizable");
+        assert!(stale.starts_with("invalid"), "{stale}");
+    }
+}
