@@ -623,6 +623,20 @@ fn the_initial_text_counts_in_a_file_of_events() {
 }
 
 #[test]
+fn a_check_keeps_below_the_limit_of_its_process() {
+    let folder = folder();
+    let history = "process,type,f,value\n".to_owned() + &"0,invoke,add,1\n0,ok,add,1\n".repeat(1_500_000);
+    let file = write_file(&folder, "long.csv", &history);
+
+    let script = r#"ulimit -d 400000 && exec "$0" check --model counter "$1""#;
+    let mut shell = Command::new("bash");
+    shell.args(["-c", script, env!("CARGO_BIN_EXE_grudge"), path(&file)]).env("RAYON_NUM_THREADS", "2");
+
+    let output = shell.output().expect("bash is there");
+    assert!(output.status.code() == Some(2) && text(&output.stdout).contains("out of memory"), "{output:?}");
+}
+
+#[test]
 fn a_column_expected_counts_only_where_a_cas_lacks_its_old_value() {
     let assert_code = |rows: &[_], expected| assert_code_with_column("expected", rows, expected);
     assert_code(&[("write", "1", "yes"), ("cas", "[1,2]", "yes"), ("read", "2", "yes")], 0);

@@ -16,6 +16,7 @@ use jiff::SignedDuration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::memory::MemoryBudget;
 use super::presets::Preset;
 use super::watchdog::Watchdog;
 use super::{bytes, program};
@@ -66,7 +67,7 @@ pub(in crate::cli) struct CheckArgs {
     #[arg(long, value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
     pub(super) limit: SignedDuration,
     /// Memory limit for each history, as in 500MB or 2GiB; beyond it the verdict is `unknown` [default: 2GiB for
-    /// searches, and none for the history itself]
+    /// searches, and in all what `ulimit` and the control group allow]
     #[arg(long, value_name = "SIZE", value_parser = bytes::parse_size)]
     memory: Option<usize>,
 
@@ -251,7 +252,12 @@ impl CheckArgs {
 
     /// Returns a watchdog for its limits.
     pub(super) fn watchdog(&self) -> Watchdog {
-        Watchdog::new(self.memory, self.time_limit())
+        Watchdog::new(self.memory_budget().total, self.time_limit())
+    }
+
+    fn memory_budget(&self) -> MemoryBudget {
+        let histories = if self.merges() { 1 } else { self.files.len() };
+        MemoryBudget::new(self.memory, histories.min(rayon::current_num_threads()))
     }
 
     /// Returns the title of the model, if one is named.
@@ -261,7 +267,7 @@ impl CheckArgs {
 
     /// Returns the question about one history, and starts the user's model if there is one.
     pub(super) fn request(&self, is_jepsen: bool) -> Result<Request, Failure> {
-        let limits = Limits { time: self.time_limit(), memory: self.memory.unwrap_or(Limits::default().memory) };
+        let limits = Limits { time: self.time_limit(), memory: self.memory_budget().of_search };
         let program = |command: &String| {
             program::model(command, self.initial.clone().unwrap_or_default(), self.model_rules(), limits.time)
         };

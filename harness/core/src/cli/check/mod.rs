@@ -37,6 +37,7 @@ mod draw;
 mod events;
 mod logs;
 mod mapping;
+mod memory;
 mod own_checks;
 mod presets;
 mod program;

@@ -63,7 +63,9 @@ impl Watchdog {
         if status.resident * procfs::page_size() <= most {
             return None;
         }
-        Some(format!("out of memory ({memory} bytes); a larger --memory may decide it"))
+        Some(format!(
+            "out of memory ({memory} bytes); a larger --memory may decide it, if the process may have that much"
+        ))
     }
 }
 
