@@ -1,6 +1,7 @@
 //! What holds for every checker. A new one fails here until it has a [sample](samples).
 
 mod as_logs;
+mod invariance;
 mod samples;
 
 use std::time::Duration;
