@@ -23,7 +23,8 @@ enum Bond<'l> {
 impl OperationLog {
     /// Joins all halves, and returns the new number of each row's operation.
     pub(super) fn join_halves(&mut self) -> Result<Vec<OpId>, LogError> {
-        let completions = self.completions()?;
+        // Files that were converted one by one each have whole operations, and those of one client may seem to overlap.
+        let completions = self.completions(false).or_else(|error| self.completions(true).map_err(|_| error))?;
         let rows = self.store.take_ops();
         let mut numbers = vec![NONE; rows.ops.len()];
 
@@ -76,10 +77,11 @@ impl OperationLog {
         bond.unwrap_or(Bond::Client(client))
     }
 
-    /// Returns the completion of each call; [`NONE`] if it has none.
-    fn completions(&self) -> Result<Vec<OpId>, LogError> {
+    /// Returns the completion of each call, in any file or only in its own; [`NONE`] if it has none.
+    fn completions(&self, is_by_file: bool) -> Result<Vec<OpId>, LogError> {
         let halves = self.ops().filter(|row| self.op(*row).part != Part::Whole);
-        let mut halves: Vec<(Bond<'_>, OpId)> = halves.map(|row| (self.bond(row), row)).collect();
+        let bond = |row: OpId| (self.bond(row), is_by_file.then(|| self.file_of(row)));
+        let mut halves = Vec::from_iter(halves.map(|row| (bond(row), row)));
         halves.sort_by_key(|(bond, row)| (*bond, self.op(*row).start));
 
         let mut completions = vec![NONE; self.ops().len()];
