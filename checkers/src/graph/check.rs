@@ -60,7 +60,7 @@ impl HistoryGraph<'_> {
         let order = self.happened_before();
         let bounds = Bounds::from_now(limits);
         let mut search = GraphSearch::new(&order, objects);
-        let found = match search.quick(bounds.share(0.5)) {
+        let found = match search.quick(bounds.half()) {
             Found::Nothing => search.thorough(bounds),
             found => found,
         };

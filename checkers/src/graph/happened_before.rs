@@ -152,8 +152,28 @@ impl HappenedBefore {
         }
 
         let mut earlier = Progress::new(self);
-        earlier.finish_earlier(second);
+        earlier.finish_earlier(second, |_| {});
         earlier.is_done(first)
+    }
+
+    /// Returns the order in which each operation comes before those that it follows in this one.
+    pub(crate) fn reversed(&self) -> HappenedBefore {
+        let mirrored = |it: &Interval| Interval { start: -it.end, end: -it.start, clock: it.clock };
+        let edges = self.ops().flat_map(|op| {
+            self.sources(op).iter().map(move |source| Edge { to: *source, from: op, relation: Relation::Cause })
+        });
+        HappenedBefore::new(self.intervals.iter().map(mirrored).collect(), self.skew, edges.collect())
+    }
+
+    /// Returns for each operation the place of the first member of a chain that it comes before, or else the length of
+    /// the chain. Each member has to come before the next.
+    pub(crate) fn first_followers(&self, chain: &[OpId]) -> Vec<usize> {
+        let mut progress = Progress::new(self);
+        let mut places = vec![chain.len(); self.intervals.len()];
+        for (place, member) in chain.iter().enumerate() {
+            progress.finish_earlier(*member, |op| places[op as usize] = place);
+        }
+        places
     }
 
     /// Returns true if some operations can take effect in this sequence, and all others somewhere between them.
@@ -161,7 +181,7 @@ impl HappenedBefore {
         let mut progress = Progress::new(self);
         sequence.iter().all(|op| {
             let is_in_time = !progress.is_done(*op);
-            progress.finish_earlier(*op);
+            progress.finish_earlier(*op, |_| {});
             progress.finish(*op);
             is_in_time
         })
@@ -234,12 +254,13 @@ impl<'o> Progress<'o> {
         self.is_done[op as usize] = true;
     }
 
-    /// Finishes all operations that come before this one.
-    fn finish_earlier(&mut self, op: OpId) {
+    /// Finishes all operations that come before this one, and passes on those that were not yet done.
+    fn finish_earlier(&mut self, op: OpId, mut each: impl FnMut(OpId)) {
         let mut open = vec![op];
         while let Some(later) = open.pop() {
             while let Some(earlier) = self.waits_for(later) {
                 self.finish(earlier);
+                each(earlier);
                 open.push(earlier);
             }
         }

@@ -3,8 +3,11 @@
 //!
 //! A client believes to hold the lock from the return of its acquisition until it begins to release, is refused, or stops
 //! after an unknown outcome. A successful proof or work after a refusal or an unknown outcome shows that it still believes
-//! so. If two overlap, the outcome is that of the earlier holder (the one with the lower token, or the first if there are no
-//! tokens) after the other had acquired:
+//! so, also if that was the outcome of its acquisition. A client that acquires again while it holds the lock remains one
+//! holder.
+//!
+//! If two beliefs overlap, the outcome is that of the earlier holder (the one with the lower token, or the first if there are
+//! no tokens) after the other had acquired:
 //!
 //! | the earlier holder | outcome |
 //! |---|---|
@@ -32,6 +35,8 @@ use crate::diagnosis::Diagnosis;
 use crate::history::{History, Operation, Outcome, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
+
+const ANOMALY: &str = "two holders";
 
 /// Checks that no two clients believed to hold a lock at once. The counterexample states the worst outcome, and the number
 /// of overlaps with each outcome.
@@ -78,7 +83,7 @@ pub fn diagnose(history: &PairedHistory<'_>, limit: Duration) -> Diagnosis {
     match overlaps.iter().min_by_key(|(_, overlap)| overlap.outcome) {
         None if acquired == 0 => Diagnosis::unknown("no lock was acquired"),
         None => without_overlaps(stray_use, contested_use),
-        Some((key, worst)) => Diagnosis::detailed("two holders", worst.witness(*key, acquired, counts)),
+        Some((key, worst)) => Diagnosis::detailed(ANOMALY, worst.witness(*key, acquired, counts)),
     }
 }
 
@@ -224,6 +229,28 @@ impl Overlap<'_> {
         let shown = [Some(self.earlier.acquisition), Some(self.later.acquisition), self.last];
         Witness::of(key, reason, shown.into_iter().chain(ends).flatten())
     }
+}
+
+/// One of two clients that have certainly believed to hold a lock at once.
+pub(crate) struct Holder<'h> {
+    /// The operation since whose return it has believed so.
+    pub(crate) beginning: Operation<'h>,
+    /// Its first call that may have ended that belief.
+    pub(crate) end: Option<Operation<'h>>,
+}
+
+/// Returns the violation of two holders in a log, where the order of their other calls is not known.
+pub(crate) fn at_once(holders: [Holder<'_>; 2]) -> Diagnosis {
+    let [one, other] = holders.each_ref().map(|Holder { beginning, end }| {
+        let until = end.as_ref().map_or("never gave the lock up".to_owned(), |end| {
+            format!("held the lock until its `{}` ({})", end.f(), end.events())
+        });
+        format!("{} and {until}", describe(beginning))
+    });
+    let reason = format!("two holders at once: {one}; {other}. Each had the lock before the other gave it up");
+
+    let shown = holders.iter().flat_map(|holder| [Some(holder.beginning), holder.end]).flatten();
+    Diagnosis::detailed(ANOMALY, Witness::of(holders[0].beginning.key(), reason, shown))
 }
 
 /// Describes an operation.

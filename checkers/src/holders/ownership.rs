@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::by_number;
 use crate::gate::SpanEnd;
@@ -13,6 +13,7 @@ const NEVER: usize = usize::MAX;
 
 /// The time from an acquisition to the end of its caller's belief to hold the lock.
 pub(super) struct Ownership<'h> {
+    /// The acquisition, or the first success after one that got no answer.
     pub(super) acquisition: Operation<'h>,
     pub(super) token: Option<i64>,
     /// Proofs, work and the release, in their order.
@@ -128,16 +129,39 @@ impl<'h> LockUsers<'h> {
         let mut strays = Vec::new();
         let mut newest: FxHashMap<Process, usize> = FxHashMap::default();
 
+        // The clients that have got no answer to an acquisition, and may have been granted the lock.
+        let mut unanswered: FxHashSet<Process> = FxHashSet::default();
+
         for operation in operations {
-            let own = newest.get(&operation.session()).map(|place| &mut ownerships[*place]);
-            match (operation.f(), operation.outcome(), own) {
-                ("acquire", Outcome::Ok, _) => {
-                    newest.insert(operation.session(), ownerships.len());
-                    ownerships.push(Ownership::new(operation));
-                }
-                (_, _, Some(own)) if operation.call < own.given_up => own.add(operation),
-                ("prove" | "work", Outcome::Ok, _) => strays.push(operation),
+            let client = operation.session();
+            let own = newest.get(&client).map(|place| &mut ownerships[*place]);
+            let own = own.filter(|own| operation.call < own.given_up);
+
+            match (operation.f(), operation.outcome()) {
+                ("acquire", Outcome::Info) => _ = unanswered.insert(client),
+                ("release", _) => _ = unanswered.remove(&client),
                 _ => {}
+            }
+
+            let begins_ownership = match (operation.f(), operation.outcome(), own) {
+                // A client that acquires again while it holds the lock is no second holder.
+                ("acquire", Outcome::Ok, own) => own.is_none_or(|own| Some(own.end()) < operation.ret),
+                (_, _, Some(own)) => {
+                    own.add(operation);
+                    false
+                }
+                // Nobody has told it that it holds the lock before this success, so the use itself is a stray one.
+                ("prove" | "work", Outcome::Ok, None) => {
+                    strays.push(operation);
+                    unanswered.contains(&client)
+                }
+                _ => false,
+            };
+
+            if begins_ownership {
+                unanswered.remove(&client);
+                newest.insert(client, ownerships.len());
+                ownerships.push(Ownership::new(operation));
             }
         }
 

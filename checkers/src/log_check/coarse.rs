@@ -30,9 +30,10 @@ pub(super) fn all_overlap(log: &OperationLog) -> Option<String> {
 
 /// Returns the reason why a log is undecided, given its outcome if each client waits for its answers.
 pub(super) fn unless_clients_overlap(in_turn: &Outcome) -> Option<String> {
-    let reason = in_turn.judgement.verdict.reason().filter(|_| in_turn.is_invalid())?;
+    let reason = in_turn.judgement.verdict.reason()?;
+    let what = if in_turn.is_invalid() { "is" } else { "may be" };
     Some(format!(
-        "this is a violation if each client waits for its answers, which the times are too coarse to show, and which \
+        "this {what} a violation if each client waits for its answers, which the times are too coarse to show, and which \
          `sequential-clients` in a mapping says or denies: {reason}"
     ))
 }

@@ -37,7 +37,7 @@ impl JudgedLog {
         let ExplicitOrder { edges, nodes } = ExplicitOrder::of(&order);
 
         let edge = |Edge { from, to, relation }| json!({ "from": from, "to": to, "relation": relation.to_string() });
-        let waypoint = |id| json!({ "id": id, "place": order.ops().contains(&id).then(|| self.log.place(id)) });
+        let waypoint = |id| json!({ "id": id, "place": self.log.has_node(id).then(|| self.log.place(id)) });
         let lists: [(&str, &mut dyn Iterator<Item = Value>); 5] = [
             ("operations", &mut self.log.ops().map(|op| self.operation_json(op))),
             ("waypoints", &mut (self.log.ops().end..nodes).map(waypoint)),
@@ -70,7 +70,12 @@ impl JudgedLog {
         let mut dot = String::from("digraph history {\n  node [shape=box]\n");
         for op in ops {
             let colour = if self.evidence.shown.contains(op) { ", color=red" } else { "" };
-            let label = if self.log.ops().contains(op) { self.label(*op) } else { self.log.place(*op) };
+            if !self.log.has_node(*op) {
+                let _ = writeln!(dot, "  {op} [shape=point]");
+                continue;
+            }
+
+            let label = if self.log.is_relay(*op) { self.log.place(*op) } else { self.label(*op) };
             let _ = writeln!(dot, "  {op} [label={}{colour}]", dot_string(&label));
         }
 

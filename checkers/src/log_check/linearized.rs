@@ -30,12 +30,12 @@ impl Trial<'_> {
         }
 
         let criterion = &Criterion::Checker(Checker::Linearizable(Named::CasRegister));
-        let trial = Trial { criterion, verifies: false, ..*self };
+        let trial = Trial { criterion, verifies: false, only: None, ..*self };
         let times = Times::new(self.log, order);
 
         // Offsets alone do not say where an edge separates two calls that overlap.
-        let solved = trial.with_solved_clocks(order, bounds.share(0.5)).and_then(|solved| match order.has_edges() {
-            true => trial.on_corrected_order(&times, solved.offsets?, bounds.share(0.5)),
+        let solved = trial.with_solved_clocks(order, bounds.half()).and_then(|solved| match order.has_edges() {
+            true => trial.on_corrected_order(&times, solved.offsets?, bounds.half()),
             false => Some(solved),
         });
         let linearized = Some(solved.unwrap_or_else(|| trial.on_order(order, bounds))).filter(Outcome::is_valid)?;

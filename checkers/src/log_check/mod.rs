@@ -1,32 +1,36 @@
 //! Judges [logs](crate::history::log), in which "happened before" is a partial order: clocks may differ, a client's
 //! operations may touch, and causes may be known.
 //!
-//! If intervals describe that order, the checkers read it as any other history. Otherwise linearizability is decided on
-//! the [graph](crate::graph). The other checkers read two histories between which the order lies, one that orders less
-//! and one that orders more, and where these disagree, the [clocks] are solved for.
+//! If intervals describe that order, the checkers read it as any other history. Otherwise the [strategies](strategy) are
+//! tried in turn. A history that orders more than is known can only prove `valid`, and one that orders less only `invalid`.
 
+mod beliefs;
 mod certainty;
 mod clocks;
 mod coarse;
+mod cycles;
 mod drawing;
 mod initial;
+mod inquiry;
 mod linearized;
 mod on_graph;
 mod outcome;
 mod skew;
 mod spans;
+mod strategy;
 mod trial;
 mod unlogged;
+mod views;
 mod wording;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::checker::Checker;
 use crate::gate::{Assumptions, Criterion, Judged, LogGate, OrderUse, Refusal, Request};
 use crate::graph::{ANY_SKEW, Bounds};
 use crate::guess::Guess;
 use crate::history::Event;
-use crate::history::log::{OperationLog, RowPlace};
+use crate::history::log::{ClientTrust, OperationLog, RowPlace};
 use crate::judgement::Judgement;
 use crate::model::Named;
 use crate::verdict::Verdict;
@@ -34,6 +38,7 @@ use crate::verify::Proof;
 pub use clocks::ClockOffset;
 use clocks::ClockQuestion;
 use outcome::{Evidence, Outcome};
+pub use strategy::StrategyName;
 use trial::Trial;
 
 /// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
@@ -57,6 +62,9 @@ pub struct LogRequest {
     pub finds_skew: bool,
     /// True if the verdict is verified with an independent implementation.
     pub verifies: bool,
+    /// The only strategy that is tried, so that a test can compare it with another implementation.
+    #[doc(hidden)]
+    pub only_strategy: Option<StrategyName>,
 }
 
 /// A log with the answer to a question about it.
@@ -65,6 +73,8 @@ pub struct LogRequest {
 pub struct JudgedLog {
     /// The answer. Its sentences name the clients and lines of the files.
     pub judged: Judged,
+    /// The strategy that has proven the verdict, unless that is `unknown`.
+    pub strategy: Option<StrategyName>,
     /// The rows of the counterexample, in the order of their calls.
     pub rows: Vec<RowPlace>,
     /// The smallest skew that would explain a violation, if one was found.
@@ -125,7 +135,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         outcome.judgement.notes.extend(initial::note_on_writes(&log, &outcome.evidence.shown));
     }
 
-    let is_invalid = outcome.is_invalid() && !outcome.is_pinned;
+    let is_invalid = outcome.is_invalid() && outcome.strategy != Some(StrategyName::PinnedClocks);
     let orders_clients_by_clocks = || criterion.profile().order == OrderUse::Clients && log.has_roaming_client();
     let uses_clocks = (criterion.profile().uses_real_time() || orders_clients_by_clocks()) && log.has_times();
     let explanation =
@@ -162,6 +172,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
 
     Ok(JudgedLog {
         judged: gate.admit(Judged::new(criterion, outcome.judgement, outcome.name, None)),
+        strategy: outcome.strategy,
         clock_offsets,
         rows: outcome
             .evidence
@@ -189,33 +200,33 @@ fn decide(
 ) -> (Outcome, Vec<ClockOffset>) {
     // A model that goes by clients is one of clients that wait for their answers.
     let goes_by_times = criterion.profile().order == OrderUse::RealTime;
-    log.trust_clients(!goes_by_times);
+    let trust = if goes_by_times { ClientTrust::Proven } else { ClientTrust::Unrefuted };
+    log.trust_clients(trust);
 
-    let began = Instant::now();
     let max_drift = request.clock_drift;
-    let trial = Trial { log, criterion, assumptions, verifies: request.verifies, max_drift };
-    let mut outcome = trial.run(skew, bounds.share(if max_drift.is_some() { 0.5 } else { 1.0 }));
-    let took = began.elapsed();
+    let only = request.only_strategy;
+    let trial = Trial { log, criterion, assumptions, verifies: request.verifies, max_drift, only };
+    let mut outcome = trial.run(skew, if max_drift.is_some() { bounds.half() } else { bounds });
 
     let mut offsets = Vec::new();
     if skew > 0 && criterion.profile().uses_real_time() {
-        let unasked = (log.operation_count() <= MAX_UNASKED).then(|| bounds.share(0.5).within(UNASKED_TIME));
+        let unasked = (log.operation_count() <= MAX_UNASKED).then(|| bounds.half().within(UNASKED_TIME));
         let bounds = if request.finds_skew || max_drift.is_some() { Some(bounds) } else { unasked };
         offsets = clocks::account_for(&trial, &mut outcome, &ClockQuestion { skew, bounds });
     }
-    if !outcome.is_valid() || !goes_by_times {
+    if !outcome.is_valid() || criterion.profile().order == OrderUse::Nothing {
         return (outcome, offsets);
     }
 
-    let mut doubt = coarse::all_overlap(log);
+    let mut doubt = goes_by_times.then(|| coarse::all_overlap(log)).flatten();
     if doubt.is_none() && log.has_doubtful_client_order() {
-        log.trust_clients(true);
-        let trial = Trial { log, criterion, assumptions, verifies: false, max_drift };
-        doubt = coarse::unless_clients_overlap(&trial.run(skew, bounds.share(0.5).within(UNASKED_TIME + 2 * took)));
-        log.trust_clients(false);
+        log.trust_clients(ClientTrust::Suspected);
+        let trial = Trial { log, criterion, assumptions, verifies: false, max_drift, only: None };
+        doubt = coarse::unless_clients_overlap(&trial.run(skew, bounds));
+        log.trust_clients(trust);
     }
 
-    outcome.judgement.notes.extend(coarse::note(log));
+    outcome.judgement.notes.extend(coarse::note(log).filter(|_| goes_by_times));
     doubt.map_or((outcome, offsets), |reason| (Outcome::of(unknown(reason, log)), Vec::new()))
 }
 
@@ -258,6 +269,7 @@ fn notes(log: &OperationLog, has_skew: bool) -> Vec<String> {
     if !log.unused_columns().is_empty() {
         notes.push(format!("fields that were not used: {}", log.unused_columns().join(", ")));
     }
+    notes.extend(log.note_on_client_that_overlaps());
     notes.extend(log.unit_note(has_skew));
     notes
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::clocks::{Offsets, Times};
 use super::outcome::{Evidence, Outcome};
 use super::trial::Trial;
-use super::wording;
+use super::{UNASKED_TIME, wording};
 use crate::checker::Checker;
 use crate::gate::{Canonical, Census, Criterion, OrderUse};
 use crate::graph::{Bounds, Found, GAVE_UP, GraphSearch, HappenedBefore, Objects, OpId};
@@ -24,18 +24,6 @@ pub(super) struct Prepared<'o> {
 }
 
 impl Trial<'_> {
-    pub(super) fn quickly(
-        &self,
-        prepared: &mut Prepared<'_>,
-        order: &HappenedBefore,
-        bounds: Bounds,
-    ) -> Option<Outcome> {
-        match prepared.search.quick(bounds.share(0.5)) {
-            Found::Nothing => None,
-            found => Some(self.conclude(found, prepared, order, bounds)),
-        }
-    }
-
     /// Searches a legal order on the graph, as it is under some offsets of the clocks.
     pub(super) fn on_corrected_order(&self, times: &Times<'_>, offsets: Offsets, bounds: Bounds) -> Option<Outcome> {
         let corrected = times.corrected_order(&offsets);
@@ -150,7 +138,7 @@ impl Trial<'_> {
 
         // If the times alone show a violation of these keys, the checker of intervals has the better words for it.
         if self.criterion.profile().order == OrderUse::RealTime {
-            let by_times = self.on_timeline(&timeline, bounds.share(0.05));
+            let by_times = self.on_timeline(&timeline, bounds.half().within(UNASKED_TIME));
             if by_times.is_invalid() {
                 return by_times;
             }
@@ -166,7 +154,7 @@ impl Trial<'_> {
         let shown = wording::translate(&mut judgement, &timeline, self.log);
 
         let proof = self.verifies.then_some(Ok(Proof::Nothing));
-        let relays = ops.iter().copied().filter(|node| !self.log.ops().contains(node)).collect();
+        let relays = ops.iter().copied().filter(|node| self.log.is_relay(*node)).collect();
         Outcome { evidence: Evidence { shown, relays, orders: Vec::new() }, proof, ..Outcome::of(judgement) }
     }
 }

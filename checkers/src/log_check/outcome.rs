@@ -1,6 +1,7 @@
 //! The result of one check of a log.
 
 use super::clocks::Offsets;
+use super::strategy::StrategyName;
 use crate::diagnosis::AnomalyName;
 use crate::graph::OpId;
 use crate::judgement::Judgement;
@@ -22,16 +23,16 @@ pub(super) struct Outcome {
     pub(super) judgement: Judgement,
     pub(super) name: Option<AnomalyName>,
     pub(super) evidence: Evidence,
-    /// The operations of a violation that was withdrawn, since it may rest on an order of calls that overlap.
-    pub(super) withdrawn: Vec<OpId>,
+    /// The operations of a violation that was withdrawn, since it may rest on an order that is not known.
+    pub(super) withdrawn: Option<Vec<OpId>>,
+    /// The strategy that has proven its verdict.
+    pub(super) strategy: Option<StrategyName>,
     pub(super) proof: Option<Result<Proof, String>>,
     pub(super) lacks_values: bool,
     /// The offsets of the clocks under which it is valid, if it rests on those.
     pub(super) offsets: Option<Offsets>,
     /// False if the log was not fit to be checked.
     pub(super) is_searched: bool,
-    /// True if its violation rests on a bound on the drift.
-    pub(super) is_pinned: bool,
 }
 
 impl Outcome {
@@ -40,12 +41,12 @@ impl Outcome {
             judgement,
             name: None,
             evidence: Evidence::default(),
-            withdrawn: Vec::new(),
+            withdrawn: None,
+            strategy: None,
             proof: None,
             lacks_values: false,
             offsets: None,
             is_searched: false,
-            is_pinned: false,
         }
     }
 
@@ -53,8 +54,12 @@ impl Outcome {
         self.judgement.verdict == Verdict::Valid
     }
 
+    pub(super) fn is_unknown(&self) -> bool {
+        matches!(self.judgement.verdict, Verdict::Unknown { .. })
+    }
+
     pub(super) fn is_withdrawn(&self) -> bool {
-        !self.withdrawn.is_empty()
+        self.withdrawn.is_some()
     }
 
     pub(super) fn is_invalid(&self) -> bool {

@@ -45,8 +45,8 @@ pub(super) fn explain(
 
         let verdict = (!bounds.is_over()).then(|| {
             initial::set_writes(log, criterion, assumptions, steps * step);
-            Trial { log, criterion, assumptions, verifies: false, max_drift: None }
-                .run(steps * step, bounds.share(0.5))
+            Trial { log, criterion, assumptions, verifies: false, max_drift: None, only: None }
+                .run(steps * step, bounds.half())
                 .judgement
                 .verdict
         });

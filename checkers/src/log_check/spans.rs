@@ -15,17 +15,19 @@ pub(super) fn are_certain(trial: &Trial<'_>, order: &HappenedBefore, shown: &[Op
     let log = trial.log;
     let (beginnings, uses): (Vec<OpId>, Vec<OpId>) = shown.iter().copied().partition(|op| begins_span(trial, *op));
 
-    beginnings.into_iter().all(|beginning| {
-        let last = uses.iter().copied().rfind(|op| log.op(*op).client != log.op(beginning).client);
-        last.is_none_or(|last| match span_end(&trial.events(last)[1]) {
-            SpanEnd::AtCall => order.precedes(beginning, last),
-            SpanEnd::AtReturn => {
-                returns_first(log, beginning, last, order.skew_between(beginning, last))
-                    || order.precedes(beginning, last)
-            }
-            SpanEnd::Never => true,
+    // A span may also begin with a use, after an acquisition without an answer. That is left to the strategy of beliefs.
+    beginnings.len() == 2
+        && beginnings.into_iter().all(|beginning| {
+            let last = uses.iter().copied().rfind(|op| log.op(*op).client != log.op(beginning).client);
+            last.is_none_or(|last| match span_end(&trial.events(last)[1]) {
+                SpanEnd::AtCall => order.precedes(beginning, last),
+                SpanEnd::AtReturn => {
+                    returns_first(log, beginning, last, order.skew_between(beginning, last))
+                        || order.precedes(beginning, last)
+                }
+                SpanEnd::Never => true,
+            })
         })
-    })
 }
 
 /// Returns true if a timeline lets a span begin later than the skew allows. Corrected clocks keep the known order of a
@@ -42,7 +44,7 @@ pub(super) fn is_any_delayed(trial: &Trial<'_>, order: &HappenedBefore, timeline
 }
 
 /// Returns true if one operation has certainly returned before another, by clocks that differ by at most `skew`.
-fn returns_first(log: &OperationLog, first: OpId, second: OpId, skew: i64) -> bool {
+pub(super) fn returns_first(log: &OperationLog, first: OpId, second: OpId, skew: i64) -> bool {
     log.op(first).end.saturating_add(skew) < log.op(second).end.saturating_sub(log.margin())
 }
 

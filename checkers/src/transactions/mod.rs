@@ -39,6 +39,7 @@ mod explain_level;
 mod facts;
 mod isolation;
 mod kind;
+mod known_order;
 mod links;
 mod lists;
 mod outline;
@@ -67,6 +68,7 @@ use rayon::prelude::*;
 pub use anomaly::{Anomaly, Class, Scope};
 pub use isolation::Isolation;
 pub use kind::{Inference, Kind};
+pub(crate) use known_order::{KnownOrder, refute};
 pub use promise::Promise;
 pub use report::{Analysis, Cycle, Finding, Shown, Step};
 pub(crate) use strongest::diagnose;
@@ -108,7 +110,7 @@ pub fn analyse(tape: &dyn Tape, promise: Promise) -> Analysis {
     let mut collector = TxnCollector::new(promise.kind);
     let played = tape.play(&mut |event| collector.push(event));
     let promise = if collector.store.lacks_times { promise.without_times() } else { promise };
-    let mut analysis = conclude(collector, promise, None, tape);
+    let mut analysis = conclude(collector, promise, None, None, tape);
     analysis.unclear.extend(played.err().map(|damage| damage.to_string()));
     analysis
 }
@@ -143,7 +145,7 @@ impl Checking for TransactionChecker {
 
         // Without times, the order of the events says nothing about real time.
         let checkable = if lacks_times { promise.without_times() } else { promise };
-        let analysis = conclude(collector, checkable, Some(&limits), tape);
+        let analysis = conclude(collector, checkable, Some(&limits), None, tape);
 
         // Values that were written twice leave the dependencies unclear. With few registers, all orders can be tried.
         let is_unclear = !analysis.unclear.is_empty() && analysis.against(checkable.level).is_none();
@@ -225,7 +227,13 @@ const MAX_UNCLEAR: usize = 5;
 const PARALLEL_FROM: usize = 20_000;
 
 /// Looks for anomalies and, if there are limits for a search, decides the promised level.
-fn conclude(collector: TxnCollector, promise: Promise, limits: Option<&Limits>, tape: &dyn Tape) -> Analysis {
+fn conclude(
+    collector: TxnCollector,
+    promise: Promise,
+    limits: Option<&Limits>,
+    known: Option<&KnownOrder<'_>>,
+    tape: &dyn Tape,
+) -> Analysis {
     let began = Instant::now();
     let (store, error) = collector.finish();
 
@@ -238,6 +246,10 @@ fn conclude(collector: TxnCollector, promise: Promise, limits: Option<&Limits>, 
     sessions::process_order(&store.txns, has_happened, &mut findings);
     if !store.lacks_times {
         sessions::real_time(&store.txns, has_happened, &mut findings);
+    }
+
+    if let Some(known) = known {
+        known.add_to(&store.txns, has_happened, &mut findings);
     }
 
     let (graph, anomalies, ambiguous) = findings.graph(store.txns.len());

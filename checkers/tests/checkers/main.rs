@@ -35,6 +35,7 @@ mod register_rules;
 mod set;
 mod spellings;
 mod steps;
+mod strategies;
 mod timestamps;
 mod told;
 mod transactions;

@@ -199,6 +199,11 @@ impl Log {
 
     /// Returns for each operation the others that come before it, as the manual defines that.
     fn before(&self, skew: u64) -> Vec<Vec<bool>> {
+        self.before_if(skew, false)
+    }
+
+    /// Does the same, and may order the calls that touch even in a client that has others which overlap.
+    fn before_if(&self, skew: u64, do_all_wait: bool) -> Vec<Vec<bool>> {
         let ops = &self.ops;
         let certain = |client| {
             ops.iter()
@@ -212,8 +217,8 @@ impl Log {
         let precedes = |a: &Op, b: &Op| {
             let is_same_client = self.has_clients && a.client == b.client;
             let is_same_clock = if self.has_hosts { a.client % 2 == b.client % 2 } else { is_same_client };
-            let touches =
-                is_same_client && a.end == b.start && a.start < b.end && !self.has_durations && !overlaps(a.client);
+            let waits = !self.has_durations && (do_all_wait || !overlaps(a.client));
+            let touches = is_same_client && a.end == b.start && a.start < b.end && waits;
             a.outcome != "info"
                 && (a.end + u64::from(self.has_durations) + if is_same_clock { 0 } else { skew } < b.start || touches)
         };
@@ -294,7 +299,9 @@ fn logs_are_judged_as_by_brute_force() {
 
         let expected = log.brute_force(&log.before(skew));
         let has_nothing = verdict.reason().is_some_and(|reason| reason.ends_with("nothing to check"));
-        assert_eq!(if has_nothing { "valid" } else { verdict.name() }, expected, "{context}");
+        let is_doubted = verdict.reason().is_some_and(|reason| reason.contains("sequential-clients"))
+            && log.brute_force(&log.before_if(skew, true)) != "valid";
+        assert_eq!(if has_nothing || is_doubted { "valid" } else { verdict.name() }, expected, "{context}");
         assert!(!matches!(judged.proof, Some(Err(_))), "{:?} with {context}", judged.proof);
 
         if rng.random_ratio(1, 4) && !has_nothing {

@@ -33,8 +33,15 @@ impl GraphSearch<'_> {
     /// Lists what happened before what, without what follows from the rest.
     fn known_order(&self, ops: &[OpId], operations: &[Operation<'_>], by_start: &[usize]) -> String {
         let among = self.order.restricted_to(ops);
-        let by_relays =
-            |first, second| (ops.len() > operations.len() && among.precedes(first, second)).then_some(Relation::Cause);
+        let by_relays = |first, second| {
+            let relays = among.sources(second).iter().filter(|source| **source as usize >= operations.len());
+            let last_step =
+                relays.filter(|relay| among.precedes(first, **relay)).find_map(|it| among.relation(*it, second));
+            let is_in_client = last_step == Some(Relation::Process) && among.has_one_clock([first, second]);
+
+            let relation = if is_in_client { Relation::Process } else { Relation::Cause };
+            (ops.len() > operations.len() && among.precedes(first, second)).then_some(relation)
+        };
 
         let nodes = || 0..operations.len() as OpId;
         let after =

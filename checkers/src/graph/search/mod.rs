@@ -65,6 +65,11 @@ impl Bounds {
         Bounds { deadline: Instant::now() + self.remaining().time.mul_f64(share), ..self }
     }
 
+    /// Returns the bounds of a step that has to leave time for another one.
+    pub(crate) fn half(self) -> Bounds {
+        self.share(0.5)
+    }
+
     /// Returns bounds that end after this time at the latest.
     pub(crate) fn within(self, time: Duration) -> Bounds {
         Bounds { deadline: self.deadline.min(Instant::now() + time), ..self }
@@ -145,8 +150,8 @@ impl<'o> GraphSearch<'o> {
             by_number::sort(&mut parts, Vec::len);
             parts.insert(0, self.of_same_keys(&self.suspects));
 
-            let for_parts = bounds.share(0.5);
-            let refuted = parts.into_iter().find_map(|part| self.refute(part, for_parts.share(0.5)));
+            let for_parts = bounds.half();
+            let refuted = parts.into_iter().find_map(|part| self.refute(part, for_parts.half()));
             if let Some(shown) = refuted {
                 return Found::Contradiction(shown);
             }

@@ -1,17 +1,54 @@
 //! The order of a client's operations, where one begins so soon after the other that the times cannot tell.
 //!
 //! A client that never shows two calls at once is taken to have none then, either. If its operations had to be
-//! [widened](super::resolution), its calls may overlap unseen, and that order is *doubtful*.
+//! [widened](super::resolution), its calls may overlap unseen, and that order is *doubtful*. So is the order of a client
+//! that has overlapping calls at another time.
+
+use rustc_hash::FxHashSet;
 
 use super::OperationLog;
 use super::store::NONE;
 use super::times::LATEST;
 use super::widening::Widening;
-use crate::graph::{Edge, OpId, Relation};
+use crate::graph::{Edge, Interval, OpId, Relation};
 use crate::history::Kind;
 
-/// The most widened operations with the same times that are linked to those that follow.
-const MAX_ALIKE: usize = 8;
+/// The most calls from which edges lead directly to one that follows. More are joined by a [hub](ClientOrder::hubs).
+const MAX_DIRECT: usize = 16;
+
+/// The clients that are taken to wait for their answers, unless the mapping says whether they do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ClientTrust {
+    /// Those whose times are fine enough to show any overlap, and show none.
+    #[default]
+    Proven,
+    /// Those whose times show no overlap.
+    Unrefuted,
+    /// All, in each run of touching calls that shows no overlap. This can only raise a doubt.
+    Suspected,
+}
+
+/// The order within clients that their clocks do not show.
+#[derive(Default)]
+pub(super) struct ClientOrder {
+    pub(super) edges: Vec<Edge>,
+    /// Nodes behind those of the log, each of which follows many calls and precedes many others. They keep the number of
+    /// the edges linear. Each spans the times of the calls that it follows, so that it orders nothing else.
+    pub(super) hubs: Vec<Hub>,
+}
+
+/// The calls that a hub follows, in increasing rank.
+pub(super) struct Hub(Vec<OpId>);
+
+impl Hub {
+    /// Returns its interval, given those of the calls.
+    pub(super) fn interval(&self, intervals: &[Interval]) -> Interval {
+        let calls = self.0.iter().map(|call| intervals[*call as usize]);
+        let span =
+            |all: Interval, it: Interval| Interval { start: all.start.min(it.start), end: all.end.max(it.end), ..all };
+        calls.reduce(span).expect("a hub follows many calls")
+    }
+}
 
 /// An operation or relay with its times as they were written.
 #[derive(Clone, Copy)]
@@ -47,33 +84,53 @@ impl Call {
 }
 
 impl OperationLog {
-    /// Returns true if its clients order more once they are [trusted](OperationLog::trust_clients).
+    /// Returns true if its clients order more once they are all [suspected](ClientTrust::Suspected) to wait.
     pub(crate) fn has_doubtful_client_order(&self) -> bool {
-        self.sequential_clients.is_none()
-            && self.margin() > 0
-            && !self.edges_of_clients(|is_widened| is_widened).is_empty()
+        let edge_count = |trust| self.client_order(trust).edges.len();
+        self.sequential_clients.is_none() && edge_count(ClientTrust::Suspected) > edge_count(self.client_trust)
     }
 
-    /// Sets whether a doubtful order counts. What the mapping says counts before that.
-    pub(crate) fn trust_clients(&mut self, trusts_clients: bool) {
-        self.trusts_clients = trusts_clients;
+    /// Sets which doubtful order counts. What the mapping says counts before that.
+    pub(crate) fn trust_clients(&mut self, trust: ClientTrust) {
+        self.client_trust = trust;
     }
 
-    pub(super) fn client_edges(&self) -> Vec<Edge> {
-        self.edges_of_clients(|is_widened| self.sequential_clients.unwrap_or(!is_widened || self.trusts_clients))
+    /// Warns if the mapping says that each client waits for its answers, and the times say otherwise.
+    pub(crate) fn note_on_client_that_overlaps(&self) -> Option<String> {
+        let may_be_wrong = self.sequential_clients == Some(true) && !self.are_calls_apart();
+        let calls = may_be_wrong.then(|| self.overlapping_calls(&[])).flatten()?;
+        Some(format!(
+            "warning: `sequential-clients` says that each client waits for its answers, but some calls of a client overlap \
+             (such as {calls}); only the others were ordered"
+        ))
     }
 
-    /// Returns the edges of the clients that are wanted, given whether any of their calls was widened.
-    fn edges_of_clients(&self, is_wanted: impl Fn(bool) -> bool) -> Vec<Edge> {
+    pub(super) fn client_order(&self, trust: ClientTrust) -> ClientOrder {
+        let mut order = ClientOrder::default();
         if self.are_calls_apart() {
-            return Vec::new();
+            return order;
         }
 
-        let mut edges = Vec::new();
+        let is_wanted =
+            |is_widened: bool| self.sequential_clients.unwrap_or(!is_widened || trust != ClientTrust::Proven);
         for calls in self.calls_by_client(is_wanted) {
-            self.link(&self.in_turn(calls), &mut edges);
+            // A start that is coarser than the ends is not widened, but may hide an overlap all the same.
+            let may_overlap = |pair: &[Call]| pair[0].end > pair[1].start && pair[1].widening.leeway > 0;
+            if !is_wanted(calls.windows(2).any(may_overlap)) {
+                continue;
+            }
+
+            let calls = self.without_parents(calls);
+            let overlaps = FxHashSet::from_iter(self.overlaps(&calls).map(|pair| pair.map(|call| call.node)));
+
+            if overlaps.is_empty() || self.sequential_clients == Some(true) {
+                self.link(&calls, &overlaps, &mut order);
+            } else if trust == ClientTrust::Suspected {
+                let in_turn = self.runs(&calls).into_iter().filter(|run| self.overlaps(run).next().is_none());
+                in_turn.for_each(|run| self.link(run, &overlaps, &mut order));
+            }
         }
-        edges
+        order
     }
 
     /// Returns the sorted calls of each client that is wanted, given whether any of them was widened.
@@ -139,15 +196,31 @@ impl OperationLog {
         Some(format!("{earlier} and {later}"))
     }
 
-    /// Returns the sorted calls of a client, or none if two of them overlap.
-    fn in_turn(&self, mut calls: Vec<Call>) -> Vec<Call> {
-        let overlap = |calls: &[Call]| self.overlaps(calls).next().is_some();
-
-        // A row that is left out may contain several calls, as a parent span does.
-        if !self.relays.is_empty() && overlap(&calls) {
+    /// Leaves out the relays of a client whose calls overlap. Such a row may contain several calls, as a parent span does.
+    fn without_parents(&self, mut calls: Vec<Call>) -> Vec<Call> {
+        if !self.relays.is_empty() && self.overlaps(&calls).next().is_some() {
             calls.retain(|call| self.relay(call.node).is_none());
         }
-        if overlap(&calls) { Vec::new() } else { calls }
+        calls
+    }
+
+    /// Divides the sorted calls of a client wherever it has certainly had none pending.
+    fn runs<'c>(&self, calls: &'c [Call]) -> Vec<&'c [Call]> {
+        let singles = Vec::from_iter(calls.chunks(1));
+        let mut runs = Vec::new();
+        let mut first = 0;
+        let mut latest_end = i64::MIN;
+
+        for (place, (call, earliest_start)) in calls.iter().zip(self.earliest_starts(&singles)).enumerate() {
+            if latest_end < earliest_start.min(self.node(call.node).start) {
+                runs.push(&calls[first..place]);
+                first = place;
+            }
+            latest_end = latest_end.max(if self.has_end(call) { self.node(call.node).end } else { call.end });
+        }
+
+        runs.push(&calls[first..]);
+        runs
     }
 
     /// Returns the successive calls that overlap.
@@ -161,12 +234,14 @@ impl OperationLog {
         pairs.filter(move |[earlier, later]| {
             let overlap = (earlier.end - later.start).saturating_add(delay);
 
-            // A duration may have been rounded up, and that tick must not add up over many calls.
-            delay = overlap.min(later.widening.leeway).saturating_sub(self.tick()).max(0);
+            // A duration may have been rounded up, and that tick must not add up over many calls. An end without a
+            // margin is exact, however late its call began.
+            let Widening { margin, leeway, .. } = later.widening;
+            delay = overlap.min(leeway).min(margin).saturating_sub(self.tick()).max(0);
 
             // Calls within one coarse step only seem to overlap.
-            let slack = earlier.widening.margin.max(later.widening.margin) - self.tick();
-            overlap > slack.max(0)
+            let slack = earlier.widening.margin.max(margin) - self.tick();
+            overlap > slack.max(leeway)
         })
     }
 
@@ -175,9 +250,8 @@ impl OperationLog {
         op.outcome != Kind::Info && op.end != LATEST
     }
 
-    fn link(&self, calls: &[Call], edges: &mut Vec<Edge>) {
-        let is_widened = calls.iter().any(|call| self.is_widened(call.node));
-
+    /// Orders the sorted calls of a client that waits for its answers, apart from some pairs that overlap nevertheless.
+    fn link(&self, calls: &[Call], overlaps: &FxHashSet<[OpId; 2]>, order: &mut ClientOrder) {
         // The calls that have ended as they are written, and whose last tick has not passed.
         let mut ended: Vec<Call> = Vec::new();
 
@@ -187,24 +261,49 @@ impl OperationLog {
         for (alike, earliest_start) in groups.iter().zip(self.earliest_starts(&groups)) {
             // The clock orders calls that are apart even as they were widened.
             let first_start = alike.iter().map(|call| self.node(call.node).start).min();
-            let is_in_last_tick = |call: &Call| Some(self.node(call.node).end) >= first_start;
+            let is_in_last_tick = |call: &&Call| Some(self.node(call.node).end) >= first_start;
 
             // A call without an end may rank before one that began earlier, and that still needs these.
             if alike.iter().any(|call| self.has_end(call)) {
                 ended.retain(|call| self.node(call.node).end >= earliest_start);
             }
-            if is_widened {
-                ended.drain(..ended.len().saturating_sub(MAX_ALIKE));
-            }
 
-            let touching = ended.iter().filter(|call| is_in_last_tick(call));
-            for (earlier, later) in touching.flat_map(|earlier| alike.iter().map(move |later| (earlier, later))) {
-                if later.follows(earlier) && self.node(earlier.node).clock == self.node(later.node).clock {
-                    edges.push(Edge { to: later.node, from: earlier.node, relation: Relation::Process });
-                }
+            for later in *alike {
+                let is_source = |earlier: &&Call| {
+                    later.follows(earlier)
+                        && self.node(earlier.node).clock == self.node(later.node).clock
+                        && !overlaps.contains(&[earlier.node, later.node])
+                };
+                let sources = ended.iter().filter(is_in_last_tick).filter(is_source).map(|call| call.node);
+                self.add_edges(sources.collect(), later.node, order);
             }
             ended.extend(alike.iter().filter(|call| self.has_end(call)));
         }
+    }
+
+    /// Lets a call follow others. The calls of one coarse step mostly follow the same ones, and then share a hub.
+    fn add_edges(&self, sources: Vec<OpId>, to: OpId, order: &mut ClientOrder) {
+        let edge = |from: OpId, to: OpId| Edge { to, from, relation: Relation::Process };
+        if sources.len() <= MAX_DIRECT {
+            return order.edges.extend(sources.into_iter().map(|from| edge(from, to)));
+        }
+
+        let first_hub = self.ops().end + self.relays.len() as OpId;
+        if order.hubs.last().is_none_or(|hub| hub.0 != sources) {
+            let hub = first_hub + order.hubs.len() as OpId;
+            order.edges.extend(sources.iter().map(|from| edge(*from, hub)));
+            order.hubs.push(Hub(sources));
+        }
+        order.edges.push(edge(first_hub + order.hubs.len() as OpId - 1, to));
+    }
+
+    /// Returns true for the node of an operation or a relay, and false for a hub.
+    pub(crate) fn has_node(&self, node: OpId) -> bool {
+        self.ops().contains(&node) || self.is_relay(node)
+    }
+
+    pub(crate) fn is_relay(&self, node: OpId) -> bool {
+        self.relay(node).is_some()
     }
 
     /// Returns for each group the earliest start of a call with an end, in it or in a later one. A call with coarse times

@@ -40,6 +40,7 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
+pub(crate) use client_order::ClientTrust;
 pub use load::LogError;
 pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
 pub use pattern::Pattern;
@@ -102,8 +103,8 @@ pub struct OperationLog {
     tick: i64,
     /// As [`Mapping::sequential_clients`].
     sequential_clients: Option<bool>,
-    /// True if the doubtful [order of clients](client_order) counts.
-    trusts_clients: bool,
+    /// Which doubtful [order of clients](client_order) counts.
+    client_trust: ClientTrust,
     has_assumed_clocks: bool,
     /// True if a call and its completion are in different files.
     has_ops_across_files: bool,

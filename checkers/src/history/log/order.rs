@@ -46,8 +46,13 @@ impl OperationLog {
             },
         };
 
-        edges.extend(self.client_edges());
-        HappenedBefore::new(self.nodes().map(interval).collect(), skew, edges)
+        let of_clients = self.client_order(self.client_trust);
+        let mut intervals = Vec::from_iter(self.nodes().map(interval));
+        let of_hubs = Vec::from_iter(of_clients.hubs.iter().map(|hub| hub.interval(&intervals)));
+
+        intervals.extend(of_hubs);
+        edges.extend(of_clients.edges);
+        HappenedBefore::new(intervals, skew, edges)
     }
 
     /// Gives each file a clock, unless a column names the clocks or each client has one.

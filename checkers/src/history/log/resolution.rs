@@ -120,7 +120,7 @@ impl OperationLog {
                 let (earlier, later, leeway) = match op.timing {
                     Timing::Unmeasured => continue,
                     // A start that is finer than its end says when the call began, so the call has no leeway.
-                    Timing::WithEnd => (0, end - tick, if start < end { 0 } else { end - tick }),
+                    Timing::WithEnd => (0, end - tick, if start < end { 0 } else { start - tick }),
                     Timing::StartAndDuration => (0, start + duration - tick, start - tick),
                     Timing::EndAndDuration => (duration, end - tick, end - tick),
                 };

@@ -379,7 +379,6 @@ fn follow_edges(
         }
     }
 
-    followed
-        .retain(|moment| !matches!(moment, Moment::Call(node) | Moment::Return(node) if log.relay(*node).is_some()));
+    followed.retain(|moment| !matches!(moment, Moment::Call(node) | Moment::Return(node) if !log.ops().contains(node)));
     Ok(followed)
 }

@@ -7,10 +7,10 @@ use serde::Serialize;
 
 use super::offsets::{Offsets, Stamp};
 use super::pins;
-use super::solver::{Solution, solve};
 use super::times::Times;
 use crate::graph::Bounds;
 use crate::log_check::outcome::Outcome;
+use crate::log_check::strategy::StrategyName;
 use crate::log_check::trial::Trial;
 
 /// The most at which NTP lets a clock gain or lose (RFC 5905, `MAXFREQ`).
@@ -57,11 +57,7 @@ pub(in crate::log_check) fn account_for(
     let drift = trial.max_drift.unwrap_or(USUAL_DRIFT);
     let offsets = outcome.offsets.take().or_else(|| {
         let bounds = question.bounds.filter(|_| outcome.is_valid())?;
-        match solve(&Trial { verifies: false, ..*trial }, &times, bounds.share(0.5)) {
-            Solution::Decided(solved) => solved.offsets,
-            Solution::WithoutEdges(offsets) => trial.on_corrected_order(&times, offsets, bounds.share(0.25))?.offsets,
-            Solution::None => None,
-        }
+        Trial { verifies: false, ..*trial }.with_offsets(&times, bounds.half())?.offsets
     });
 
     if offsets.as_ref().is_none_or(|offsets| offsets.drift() > drift) {
@@ -79,7 +75,7 @@ fn doubt(trial: &Trial<'_>, outcome: &mut Outcome, violation: Option<Outcome>, h
     match (violation, trial.max_drift) {
         (Some(violation), Some(_)) => {
             *outcome = violation;
-            outcome.is_pinned = true;
+            outcome.strategy = Some(StrategyName::PinnedClocks);
             outcome.judgement.notes.push(
                 "this order is known although it lies within the skew: no value is read before it is written, which pins the \
                  offsets of the clocks, and `--clock-drift` bounds how they change".to_owned(),

@@ -53,7 +53,7 @@ pub(super) fn refute(trial: &Trial<'_>, times: &Times<'_>, drift: f64, bounds: B
         };
 
         let timeline = are_consistent.then(|| Timeline::widened(trial.log, trial.log.ops(), widest))?;
-        Some(trial.on_timeline(&timeline, bounds.share(0.25))).filter(Outcome::is_invalid)
+        Some(trial.on_timeline(&timeline, bounds.half())).filter(Outcome::is_invalid)
     })
 }
 

@@ -176,7 +176,7 @@ impl Solver<'_> {
             let is_checked = if rest.is_empty() { puts_edges_off } else { self.accesses.0.is_empty() };
             if is_checked {
                 let timeline = Timeline::beginning(trial.log, ops, &|op| times.corrected(op, offsets), until);
-                let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds.share(0.5));
+                let outcome = Trial { verifies: false, ..*trial }.on_timeline(&timeline, self.bounds.half());
                 if outcome.is_invalid() {
                     return Ok(self.lessons(&outcome.evidence.shown));
                 }
@@ -226,8 +226,8 @@ impl Solver<'_> {
         } else if outcome.is_valid() {
             let outcome = if trial.verifies { trial.on_timeline(&timeline, self.bounds) } else { outcome };
             Err(Solution::Decided(Box::new(Outcome { offsets: Some(self.search.offsets.clone()), ..outcome })))
-        } else if outcome.is_withdrawn() {
-            Ok(outcome.withdrawn)
+        } else if let Some(withdrawn) = outcome.withdrawn {
+            Ok(withdrawn)
         } else if !outcome.is_invalid() {
             Err(Solution::None)
         } else if !trial.has_graph_search() && trial.is_certain(&outcome, &timeline, times.order) {

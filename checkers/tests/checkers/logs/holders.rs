@@ -10,23 +10,33 @@ fn before_second_holder(rows: &str) -> String {
 #[test]
 fn no_overlapping_call_ends_a_belief_that_may_go_on() {
     let table = [
-        // Another lock is acquired while a proof is pending.
-        ("a,fail,prove,x,,4,20\na,ok,acquire,y,,5,6\n", "was fenced off"),
-        // The refusal came before the lock was granted.
-        ("a,fail,prove,x,,1,2\na,ok,prove,x,,28,29\n", "two holders at once"),
         // Work goes on beside another call.
-        ("a,ok,work,x,,4,20\na,ok,release,x,,5,6\n", "two holders at once"),
-        ("a,ok,work,x,,4,20\na,fail,prove,x,,5,6\n", "two holders at once"),
-        ("a,ok,work,x,,4,20\na,info,prove,x,,5,6\n", "two holders at once"),
+        "a,ok,work,x,,4,20\na,ok,release,x,,5,6\n",
+        "a,ok,work,x,,4,20\na,fail,prove,x,,5,6\n",
+        "a,ok,work,x,,4,20\na,info,prove,x,,5,6\n",
         // Work began before a refusal arrived, or before the lock was granted.
-        ("a,fail,prove,x,,4,6\na,ok,work,x,,5,20\n", "two holders at once"),
-        ("a,ok,work,x,,2,20\na,ok,release,x,,4,5\n", "two holders at once"),
+        "a,fail,prove,x,,4,6\na,ok,work,x,,5,20\n",
+        "a,ok,work,x,,2,20\na,ok,release,x,,4,5\n",
     ];
 
-    for (rows, outcome) in table {
+    for rows in table {
         let said = before_second_holder(rows);
         assert_says(&said, "unknown", "several calls pending at once");
-        assert_says(&said, "unknown", outcome);
+        assert_says(&said, "unknown", "two holders at once");
+    }
+}
+
+#[test]
+fn no_overlapping_call_hides_a_belief_that_certainly_goes_on() {
+    let table = [
+        // Another lock is acquired while a proof is pending.
+        ("a,fail,prove,x,,4,20\na,ok,acquire,y,,5,6\n", "held the lock until its `prove` (line 3)"),
+        // The refusal came before the lock was granted.
+        ("a,fail,prove,x,,1,2\na,ok,prove,x,,28,29\n", "a made a fenced write (line 4)"),
+    ];
+
+    for (rows, part) in table {
+        assert_says(&before_second_holder(rows), "invalid", part);
     }
 }
 
@@ -177,7 +187,7 @@ fn a_success_between_two_refusals_does_not_undo_the_second() {
 fn drifting_offsets_do_not_explain_an_overlap_beyond_the_skew() {
     let file = "process,type,f,value,start_ms,end_ms\nb,ok,acquire,,25,26\nb,fail,prove,,27,96\na,ok,acquire,,42,63\n\
                 a,ok,release,,66,87\nb,fail,prove,,93,109\nc,fail,acquire,,124,130\n";
-    assert_eq!(verdict(file, "holders", 30_000_000), "unknown");
+    assert_eq!(verdict(file, "holders", 30_000_000), "invalid");
 }
 
 #[test]
@@ -216,8 +226,10 @@ fn overlapping_calls_of_a_bystander_do_not_hide_two_holders() {
 #[test]
 fn a_doubt_names_overlapping_calls_of_a_client_in_the_counterexample() {
     for outcome in ["ok", "info"] {
-        let rows =
-            format!("a,{outcome},work,x,,4,6\na,ok,work,x,,5,20\nc,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n");
+        let rows = format!(
+            "a,{outcome},work,x,,4,6\na,ok,work,x,,5,20\na,ok,release,x,,8,9\n\
+             c,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n"
+        );
         assert_says(&before_second_holder(&rows), "unknown", "(such as line 3 and line 4)");
     }
 }

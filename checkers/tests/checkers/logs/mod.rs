@@ -2,6 +2,7 @@
 
 mod client_state;
 mod clocks;
+mod doubts;
 mod holders;
 mod mappings;
 mod sessions;
