@@ -1,5 +1,6 @@
 //! What holds for every checker. A new one fails here until it has a [sample](samples).
 
+mod appended;
 mod as_logs;
 mod invariance;
 mod samples;
