@@ -7,7 +7,7 @@ use std::time::Duration;
 use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::{Assumed, Judged};
 use grudge_checkers::judgement::{Decider, Judgement};
-use grudge_checkers::log_check::ClockOffset;
+use grudge_checkers::log_check::{ClockOffset, StrategyName};
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify::Proof;
 use grudge_reports::{CheckRecord, terminal};
@@ -35,6 +35,9 @@ pub(super) struct CheckedHistory {
     operations: usize,
     /// Number of keys that each algorithm decided.
     deciders: BTreeMap<Decider, usize>,
+    /// For a log, the strategy that has proven the verdict.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    strategy: Option<StrategyName>,
     seconds: f64,
     /// The peak memory of this process so far, for all files together.
     peak_memory_bytes: u64,
@@ -116,6 +119,7 @@ impl CheckedHistory {
             findings: Vec::new(),
             operations,
             deciders: BTreeMap::new(),
+            strategy: None,
             seconds: 0.0,
             peak_memory_bytes: 0,
             assumptions: Vec::new(),
@@ -140,6 +144,10 @@ impl CheckedHistory {
         let is_invalid = matches!(self.verdict, Verdict::Invalid { .. });
         let explaining_skew_seconds = explaining_skew.filter(|_| is_invalid).map(|skew| skew.as_secs_f64());
         CheckedHistory { written_rows: Some(written_rows), explaining_skew_seconds, clock_offsets, ..self }
+    }
+
+    pub(super) fn decided_by(self, strategy: Option<StrategyName>) -> CheckedHistory {
+        CheckedHistory { strategy, ..self }
     }
 
     pub(super) fn keyed(self, is_keyed: bool) -> CheckedHistory {
@@ -177,6 +185,10 @@ impl CheckedHistory {
 
         if let Some(ordered) = self.ordered {
             let _ = writeln!(text, "  {ordered} operations had been linearized when the search ended");
+        }
+
+        if let Some(strategy) = self.strategy {
+            let _ = writeln!(text, "  strategy: {strategy}");
         }
 
         if let Some(proof) = &self.proof {

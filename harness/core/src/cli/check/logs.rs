@@ -71,6 +71,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     let skew = judged.explaining_skew;
     Ok(CheckedHistory::new(task.name(), judged.judged, judged.proof)
         .of_log(rows, skew, judged.clock_offsets)
+        .decided_by(judged.strategy)
         .keyed(is_keyed))
 }
 
