@@ -178,7 +178,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
             .evidence
             .shown
             .iter()
-            .chain(outcome.evidence.relays.iter().take(MAX_RELAYS))
+            .chain(outcome.evidence.relays.iter().filter(|node| log.is_relay(**node)).take(MAX_RELAYS))
             .flat_map(|op| log.rows(*op))
             .collect(),
         explaining_skew: explanation.and_then(|explanation| explanation.skew()),

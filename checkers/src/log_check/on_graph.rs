@@ -154,7 +154,7 @@ impl Trial<'_> {
         let shown = wording::translate(&mut judgement, &timeline, self.log);
 
         let proof = self.verifies.then_some(Ok(Proof::Nothing));
-        let relays = ops.iter().copied().filter(|node| self.log.is_relay(*node)).collect();
+        let relays = ops.iter().copied().filter(|node| !self.log.ops().contains(node)).collect();
         Outcome { evidence: Evidence { shown, relays, orders: Vec::new() }, proof, ..Outcome::of(judgement) }
     }
 }

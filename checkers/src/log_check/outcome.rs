@@ -13,7 +13,7 @@ use crate::verify::Proof;
 pub(super) struct Evidence {
     /// Those of the counterexample, in the order of their calls.
     pub(super) shown: Vec<OpId>,
-    /// The relays through which those are ordered.
+    /// The relays and hubs through which those are ordered.
     pub(super) relays: Vec<OpId>,
     /// The legal orders that were found: one of all operations, or one for each key.
     pub(super) orders: Vec<Vec<OpId>>,
