@@ -225,11 +225,9 @@ fn overlapping_calls_of_a_bystander_do_not_hide_two_holders() {
 
 #[test]
 fn a_doubt_names_overlapping_calls_of_a_client_in_the_counterexample() {
-    for outcome in ["ok", "info"] {
-        let rows = format!(
-            "a,{outcome},work,x,,4,6\na,ok,work,x,,5,20\na,ok,release,x,,8,9\n\
-             c,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n"
-        );
+    for outcome in ["fail", "info"] {
+        let rows =
+            format!("a,{outcome},work,x,,4,6\na,ok,work,x,,5,20\nc,fail,acquire,x,,1,90\nc,fail,acquire,x,,2,80\n");
         assert_says(&before_second_holder(&rows), "unknown", "(such as line 3 and line 4)");
     }
 }
