@@ -147,7 +147,7 @@ impl Trial<'_> {
 
     pub(super) fn verify(&self, tape: &dyn Tape, judgement: &Judgement) -> Option<Result<Proof, String>> {
         let checker = self.criterion.checker().filter(|_| self.verifies)?;
-        Some(checker.verify(&self.assumptions.parameters(), tape, judgement))
+        Some(checker.verify_assuming(self.assumptions, tape, judgement))
     }
 
     pub(super) fn undecided(&self, reason: String) -> Outcome {
