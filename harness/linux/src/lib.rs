@@ -5,6 +5,7 @@
 pub mod clock;
 pub mod container;
 pub mod disk;
+pub mod inheritance;
 pub mod locked_folder;
 pub mod mutex;
 pub mod net;

@@ -17,6 +17,8 @@
 //! Init is a separate process, and not the harness itself, because pid 1 must reap every orphan while an async runtime
 //! reaps exactly its own children, and because signals without a handler do not reach a pid 1.
 //!
+//! The descriptors that the caller has left open reach no program that the harness starts ([`inheritance`]).
+//!
 //! A harness whose nodes are on other machines has no namespaces, only a process in the place of init that kills all
 //! remaining processes ([`keep`]). So has a *bare* one, whose nodes do without namespaces because the kernel refuses
 //! them.
@@ -41,6 +43,7 @@ use rustix::process::{WaitOptions, wait};
 use thiserror::Error;
 
 use crate::container::describe_exit;
+use crate::inheritance;
 
 /// The exit code for a failure of the harness itself.
 const HARNESS_FAILED: i32 = 255;
@@ -153,6 +156,7 @@ impl SandboxError {
 /// The sandbox cannot be created. The error contains advice; nothing was changed.
 pub fn enter(network: Network) -> Result<Privilege, SandboxError> {
     refuse_threads()?;
+    withhold_descriptors()?;
     let privilege = make_namespaces(network)?;
 
     // The caller holds the writing end of this pipe, so init can tell whether the caller has already died.
@@ -246,6 +250,7 @@ pub fn has_all_users() -> bool {
 /// No process can be started.
 pub fn keep() -> Result<(), SandboxError> {
     refuse_threads()?;
+    withhold_descriptors()?;
     let caller = Pid::this();
     let WaitSignals { signals, before } = block_signals()?;
 
@@ -294,6 +299,10 @@ pub fn outlive(what: &str, is_needless: impl Fn() -> bool, clear_up: impl FnOnce
 fn refuse_threads() -> Result<(), SandboxError> {
     let threads = fs::read_dir("/proc/self/task").map_err(SandboxError::file("count threads"))?.count();
     if threads > 1 { Err(SandboxError::Threads(threads)) } else { Ok(()) }
+}
+
+fn withhold_descriptors() -> Result<(), SandboxError> {
+    inheritance::withhold_descriptors().map_err(SandboxError::file("list the open descriptors"))
 }
 
 /// Kills all descendants of this process, generation after generation.

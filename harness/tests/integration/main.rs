@@ -17,6 +17,7 @@ mod foreign;
 mod formation;
 mod help;
 mod images;
+mod inheritance;
 mod installed;
 mod logs;
 mod maelstrom;

@@ -3,7 +3,8 @@
 //!
 //! The node gets a new root, in which each mount of the machine is the lower layer of an overlay. So it sees the
 //! machine's programs and files, and what it changes goes to an upper layer of its own, which outlasts a kill. The upper
-//! layers lie on the disk layer if there is one, and otherwise in memory. Those of [`VOLATILE`] folders always do.
+//! layers lie on the disk layer if there is one, and otherwise in memory. Those of [`VOLATILE`] folders always do,
+//! except for the part in which the user keeps the project.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -44,8 +45,9 @@ enum Access {
 }
 
 /// Gives the calling process, which has a mount namespace of its own, the file system of that machine.
-pub(super) fn set_up(machine: &Machine) -> io::Result<()> {
-    let root = Root { machine, path: machine.scratch.join("root"), points: points(machine)? };
+pub(super) fn set_up(machine: &Machine, working_folder: Option<&Path>) -> io::Result<()> {
+    let lasting = lasting_folders(machine, working_folder);
+    let root = Root { machine, path: machine.scratch.join("root"), points: points(machine, &lasting)?, lasting };
     fs::create_dir_all(&root.path)?;
 
     // A folder comes before those below it.
@@ -77,8 +79,26 @@ pub(super) fn change_root(root: &Path) -> io::Result<()> {
     std::os::unix::fs::chroot(".")
 }
 
+/// Returns the parts of volatile folders that a node has on its disk all the same. A project lies there because a test
+/// runner or a CI job has put it there, which says nothing about the place where it keeps its data in production.
+fn lasting_folders(machine: &Machine, working_folder: Option<&Path>) -> Vec<PathBuf> {
+    let project = machine.project.iter().flat_map(fs::canonicalize);
+
+    // A folder that the node has to create belongs to no project, and `/tmp` itself was chosen on purpose.
+    let working = working_folder.into_iter().flat_map(fs::canonicalize);
+    let working = working.filter(|folder| !is_volatile_folder(folder) && !folder.starts_with(&machine.home));
+
+    project.chain(working).filter_map(|folder| volatile_entry(&folder).map(Path::to_owned)).collect()
+}
+
+/// Returns the entry of a volatile folder in which a path lies, or the path if it is such a folder. The whole entry
+/// counts, since the file of a system often lies in a subfolder of its project.
+fn volatile_entry(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|folder| is_volatile_folder(folder) || folder.parent().is_some_and(is_volatile_folder))
+}
+
 /// Returns the folders and files that need a mount of their own.
-fn points(machine: &Machine) -> io::Result<BTreeMap<PathBuf, Access>> {
+fn points(machine: &Machine, lasting: &[PathBuf]) -> io::Result<BTreeMap<PathBuf, Access>> {
     let scratch = machine.scratch.parent().expect("it lies in the cluster's");
     let mounts = Process::myself().and_then(|myself| myself.mountinfo()).map_err(io::Error::other)?;
 
@@ -102,6 +122,11 @@ fn points(machine: &Machine) -> io::Result<BTreeMap<PathBuf, Access>> {
     let private = VOLATILE.map(PathBuf::from).into_iter().chain(of_user);
     points.extend(private.flat_map(fs::canonicalize).map(|folder| (folder, Access::Private)));
     points.extend(OF_KERNEL.map(|folder| (PathBuf::from(folder), Access::Shared)));
+
+    // Without a disk layer, all changes lie in memory and no loss of power comes.
+    for folder in lasting.iter().filter(|_| machine.has_disk_layer) {
+        points.entry(folder.clone()).or_insert(Access::Private);
+    }
     Ok(points)
 }
 
@@ -115,18 +140,20 @@ fn is_volatile_folder(path: &Path) -> bool {
     VOLATILE.iter().any(|folder| path == Path::new(folder))
 }
 
-fn is_volatile(path: &Path) -> bool {
-    path.ancestors().any(is_volatile_folder)
-}
-
 /// The new root of a node while it is built.
 struct Root<'a> {
     machine: &'a Machine,
     path: PathBuf,
     points: BTreeMap<PathBuf, Access>,
+    /// The [exceptions](lasting_folders) among the volatile folders.
+    lasting: Vec<PathBuf>,
 }
 
 impl Root<'_> {
+    fn is_volatile(&self, path: &Path) -> bool {
+        path.ancestors().any(is_volatile_folder) && !self.lasting.iter().any(|folder| path.starts_with(folder))
+    }
+
     /// Returns the place of a path of the machine.
     fn inside(&self, path: &Path) -> PathBuf {
         self.path.join(path.strip_prefix("/").unwrap_or(path))
@@ -149,7 +176,7 @@ impl Root<'_> {
 
     fn make_private(&self, folder: &Path) -> io::Result<()> {
         let has_mounts = self.points.keys().any(|point| point.starts_with(folder) && point != folder);
-        let wants_disk = self.machine.has_disk_layer && !is_volatile(folder);
+        let wants_disk = self.machine.has_disk_layer && !self.is_volatile(folder);
         if wants_disk && self.overlay(folder, &self.machine.disk().join(MACHINE_FOLDER)).is_ok() {
             return Ok(());
         }
@@ -186,7 +213,7 @@ impl Root<'_> {
             }
 
             // Volatile folders have too many entries for an overlay each.
-            let access = if is_volatile(folder) { Access::ReadOnly } else { Access::Private };
+            let access = if self.is_volatile(folder) { Access::ReadOnly } else { Access::Private };
             if self.points.contains_key(&path) { Ok(()) } else { self.add(&path, access) }
         };
 

@@ -8,7 +8,6 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl;
 use nix::unistd::{getpid, sethostname};
@@ -16,7 +15,8 @@ use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
 
 use super::logs::LogFiles;
 use super::user::User;
-use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal};
+use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal, privileges};
+use crate::inheritance;
 use crate::sandbox::{kill_descendants, mount_proc};
 use crate::simulation::{self, Request};
 
@@ -31,8 +31,8 @@ const PID_CYCLE: usize = 30;
 /// # Errors
 /// The harness no longer reads the reports.
 pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
-    // Commands must not inherit it: the harness takes its end for the end of the container.
-    fcntl(&reports, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
+    // Above all, commands must not inherit `reports`: the harness takes its end for the end of the container.
+    inheritance::withhold_descriptors()?;
 
     let last = match start_all(launch) {
         Err(error) => InitReport::Failed(error.to_string()),
@@ -61,6 +61,7 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
         Some(init) => join(init, launch.simulated_node.is_some())?,
         None => create_container(launch)?,
     }
+    privileges::drop_capabilities()?;
 
     // The same path, now that other file systems are mounted above it.
     let image = launch.image.as_ref();
@@ -90,8 +91,16 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
         if let Some(image) = image {
             image.set_environment(&mut command, user.as_ref().map_or(Path::new("/root"), User::home));
         }
+
+        let reset_signals = || {
+            inheritance::reset_signals();
+            Ok(())
+        };
+
+        // SAFETY: this process has one thread, so its child may do whatever it could.
+        unsafe { command.pre_exec(reset_signals) };
         if let Some(user) = other_user.clone() {
-            // SAFETY: this process has one thread, so its child may allocate.
+            // SAFETY: as above.
             unsafe { command.pre_exec(move || user.assume()) };
         }
 
@@ -136,12 +145,13 @@ fn create_container(launch: &Launch) -> io::Result<()> {
         machine.name.iter().try_for_each(sethostname)?;
         match &launch.image {
             Some(image) => image.set_up(machine)?,
-            None => files::set_up(machine)?,
+            None => files::set_up(machine, launch.working_folder.as_deref())?,
         }
     }
 
     // Programs find each other there, by the process ids inside the container.
     mount_proc()?;
+    privileges::cover_power_switches()?;
     skip_earlier_pids(launch.predecessors);
     Ok(())
 }

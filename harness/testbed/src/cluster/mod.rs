@@ -405,6 +405,7 @@ async fn plan(
     let home = start.home();
     let machine = scratch.machine(&start.node.name, home);
     let machine = machine.map_err(|cause| ClusterError::Folder { path: home.to_owned(), cause })?;
+    let machine = Machine { project: start.project.clone(), ..machine };
     if !prepare.contains(&Preparation::DiskLayer) {
         return Ok(PlannedNode { start, disk: None, machine });
     }

@@ -33,6 +33,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
+use grudge_linux::inheritance;
 use grudge_reports::{CheckRecord, EarlyEnd, Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
@@ -44,7 +45,7 @@ use grudge_testbed::store::{self, RunFolder, SYSTEM_CALLS, WORLD};
 use grudge_testbed::system::System;
 use jiff::Timestamp;
 use nix::sys::prctl;
-use nix::sys::signal::{SigHandler, Signal, kill, signal};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::runner::caveats::Caveat;
@@ -371,15 +372,18 @@ fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Fail
             .process_group(0);
     }
 
-    // With huge pages, the allocator would take 8 MB in each of the world's many small processes. Nodes get them back.
-    let prepare = || prctl::set_pdeathsig(Signal::SIGKILL).and_then(|()| prctl::set_thp_disable(true));
+    let prepare = || {
+        // A shell lets its background jobs ignore SIGINT, by which a run is cut short.
+        inheritance::reset_signals();
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
 
-    // SAFETY: between fork and exec only prctl is called, a plain system call.
-    unsafe { command.pre_exec(move || Ok(prepare()?)) };
+        // With huge pages, the allocator would take 8 MB in each of the world's many small processes. Nodes get them
+        // back.
+        Ok(prctl::set_thp_disable(true)?)
+    };
 
-    // A shell lets its background jobs ignore SIGINT, by which a run is cut short.
-    // SAFETY: signal is a plain system call, too, and installs no handler here.
-    unsafe { command.pre_exec(|| Ok(signal(Signal::SIGINT, SigHandler::SigDfl).map(drop)?)) };
+    // SAFETY: between fork and exec only plain system calls are made.
+    unsafe { command.pre_exec(prepare) };
     let status = wait(command, stop).context("cannot run `grudge world`")?;
 
     let mut stderr = Vec::new();
