@@ -29,7 +29,7 @@ const GROUPS: &[Group] = &[
     Group { name: "decoders", tests: decoders::tests, setup: no_setup },
     Group { name: "disks", tests: disks::tests, setup: disks::setup },
     Group { name: "docs", tests: docs::tests, setup: no_setup },
-    Group { name: "hosts", tests: hosts::tests, setup: enter_sandbox },
+    Group { name: "hosts", tests: hosts::tests, setup: hosts::setup },
     Group { name: "network", tests: network::tests, setup: enter_sandbox },
     Group { name: "processes", tests: processes::tests, setup: enter_sandbox },
     Group { name: "regressions", tests: regressions::tests, setup: no_setup },

@@ -25,12 +25,13 @@ use grudge_workloads::registry;
 use grudge_workloads::workload::Options;
 use jiff::SignedDuration;
 use machines::{Machine, Machines, is_gone};
+use nix::mount::{MsFlags, mount};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use crate::runner::Test;
+use crate::runner::{Missing, Test, enter_sandbox};
 use crate::support::fixture::nodes;
 
 /// Generous enough for a loaded machine. A passing test never waits this long.
@@ -51,6 +52,14 @@ pub fn tests() -> Vec<Test> {
         Test::on_tokio("a_second_agent_on_a_host_is_refused", second_agent),
         Test::on_tokio("a_missing_program_is_named_before_the_start", missing_program),
     ]
+}
+
+/// Enters a sandbox with a `/var/tmp` of its own. The end of a test kills its agents before they can remove their
+/// folders there.
+pub fn setup() -> Result<(), Missing> {
+    enter_sandbox()?;
+    mount(Some("tmpfs"), "/var/tmp", Some("tmpfs"), MsFlags::empty(), None::<&str>).expect("a sandbox may mount");
+    Ok(())
 }
 
 /// A running cluster on simulated machines.
