@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use grudge_testbed::nemesis::schedule::{RecordedFault, ReplayTrigger, TargetMode};
+use grudge_testbed::nemesis::schedule::{ReplayTrigger, TargetMode};
 use grudge_testbed::nemesis::{Schedule, Step, Trigger};
+
+use super::injected::Injected;
 
 /// A replay may be slower, so one in so many parts of the time until the last fault is added to it.
 const SLOWDOWN_PART: u32 = 4;
@@ -19,25 +21,25 @@ pub(super) struct LandmarkScript {
     pub(super) time: Duration,
 }
 
-/// Returns the script for a schedule that has only injected faults, from a run of that length.
+/// Returns the script for the injected faults of a run of that length.
 pub(super) fn script(schedule: &Schedule, recorded_time: Duration) -> LandmarkScript {
-    let faults = &schedule.faults;
-    let delays =
-        faults.last().map(|last| last.start_time() / SLOWDOWN_PART + SLACK * faults.len() as u32).unwrap_or_default();
+    let faults = Injected::all(schedule);
+    let last_start = faults.last().map(|last| last.fault.start_time()).unwrap_or_default();
+    let delays = last_start / SLOWDOWN_PART + SLACK * faults.len() as u32;
     let time = recorded_time + Duration::from_secs(delays.as_secs_f64().ceil() as u64);
 
     let steps = schedule.script(ReplayTrigger::Landmarks, TargetMode::Drawn, time).into_iter().enumerate();
     let steps = steps.map(|(index, step)| {
-        let step = after_earlier_faults(step, &faults[index], &faults[..index]);
-        until_later_faults(step, &faults[index], &faults[index + 1..], time)
+        let step = after_earlier_faults(step, faults[index], &faults[..index]);
+        until_later_faults(step, faults[index], &faults[index + 1..], time)
     });
     LandmarkScript { steps: steps.collect(), time }
 }
 
 /// Lets a fault wait for the end of those that had ended before it.
-fn after_earlier_faults(step: Step, fault: &RecordedFault, earlier: &[RecordedFault]) -> Step {
-    let start = fault.start_time();
-    let ends = earlier.iter().map(|other| other.stop_time().filter(|stop| *stop <= start));
+fn after_earlier_faults(step: Step, own: Injected<'_>, earlier: &[Injected<'_>]) -> Step {
+    let start = own.fault.start_time();
+    let ends = earlier.iter().map(|other| other.end_before(own));
     let Some(last_end) = ends.clone().flatten().max() else { return step };
 
     // A change of leader says nothing about an end that came after it.
@@ -49,7 +51,7 @@ fn after_earlier_faults(step: Step, fault: &RecordedFault, earlier: &[RecordedFa
         return step;
     }
 
-    let when = match fault.since.previous {
+    let when = match own.fault.since.previous {
         _ if ends.clone().all(|end| end.is_some()) => Trigger::Calm(start - last_end),
         Some(waited) if matches!(step.when, Trigger::Leader { .. }) => Trigger::Previous(waited),
         _ => return step,
@@ -58,14 +60,17 @@ fn after_earlier_faults(step: Step, fault: &RecordedFault, earlier: &[RecordedFa
 }
 
 /// Lets a fault last until the last of those has begun that began while it was in force.
-fn until_later_faults(step: Step, fault: &RecordedFault, later: &[RecordedFault], limit: Duration) -> Step {
+fn until_later_faults(step: Step, own: Injected<'_>, later: &[Injected<'_>], limit: Duration) -> Step {
     let Some(hold) = step.hold.filter(|_| step.until.is_none()) else { return step };
-    let end = fault.start_time() + hold;
+    let end = own.fault.start_time() + hold;
 
-    let overlapping = later.iter().take_while(|other| other.start_time() <= end);
-    let Some((skipped, last)) = overlapping.enumerate().last() else { return step };
+    // It must never wait for a fault that waits for its end.
+    let overlaps = |other: &&Injected<'_>| {
+        own.end_before(**other).is_none() && (other.fault.start_time() < end || own.is_kept_until(**other))
+    };
+    let Some((skipped, last)) = later.iter().take_while(overlaps).enumerate().last() else { return step };
 
-    let until = Trigger::Next { nth: skipped as u64 + 1, then: end - last.start_time() };
+    let until = Trigger::Next { nth: skipped as u64 + 1, then: end.saturating_sub(last.fault.start_time()) };
     Step { until: Some(until), hold: Some(limit), anyway: true, ..step }
 }
 
@@ -102,6 +107,24 @@ mod tests {
     fn a_fault_waits_for_the_end_of_one_that_it_followed() {
         let steps = script_of(&[(1.0, 3, ""), (6.0, 1, "previous = '5s', leaders = 1, leader = '4s'")]).steps;
         assert_eq!(steps[1].when, Trigger::Calm(Duration::from_secs(2)));
+    }
+
+    #[test]
+    fn a_fault_that_ended_just_as_the_next_began_does_not_wait_for_that() {
+        let steps = script_of(&[(1.0, 1, ""), (2.0, 1, "previous = '1s'")]).steps;
+        assert_eq!((&steps[0].until, &steps[1].when), (&None, &Trigger::Calm(Duration::ZERO)));
+    }
+
+    #[test]
+    fn a_kill_stays_inside_the_call_that_was_held_for_it() {
+        let schedule = "[[fault]]\nstart = 1.0\nstop = 1.1\nhold = '900ms'\nuntil.next = 1\n\
+                        when = { after = 'truncate' }\ndrawn.stall = 'here'\n\
+                        [[fault]]\nstart = 1.1\nhold = '1s'\nwhen.previous = '100ms'\nsince.previous = '100ms'\n\
+                        drawn.kill = 'all'";
+        let steps = script(&toml::from_str(schedule).expect("a schedule"), Duration::from_secs(3)).steps;
+
+        assert!(matches!(steps[0].until, Some(Trigger::Next { nth: 1, .. })), "{steps:?}");
+        assert_eq!(steps[1].when, Trigger::Previous(Duration::from_millis(100)));
     }
 
     #[test]

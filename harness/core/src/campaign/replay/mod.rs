@@ -3,6 +3,7 @@
 //! A run of an older release of Grudge may need `--system` even where the system's file could be found.
 
 mod deviation;
+mod injected;
 mod landmarks;
 
 use std::collections::BTreeSet;
@@ -152,7 +153,6 @@ impl StoredRun {
         match by {
             ReplayMode::Time => spec.script = supported.script(ReplayTrigger::Time, TargetMode::Done, time),
             ReplayMode::Landmarks => {
-                supported.faults.retain(|fault| fault.error.is_none());
                 let script = landmarks::script(&supported, time);
                 spec.script = script.steps;
                 spec.time = SignedDuration::try_from(script.time).unwrap_or(spec.time);
