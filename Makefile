@@ -34,6 +34,7 @@
 # make bench-porcupine  registers with repeated values beside Porcupine
 # make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
 # make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
+# make bench-explain   whether the faults that `explain` names fail by themselves; MODE=museum for ten rows of the museum
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
 
 SHELL := /bin/bash
@@ -50,7 +51,7 @@ GRUDGE := target/release/grudge
 DEMO_GRUDGE := target/demo/grudge-core
 DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab
@@ -110,6 +111,9 @@ bench-programs: build
 
 bench-shrink: build
 	python3 -B harness/benches/shrink.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
+
+bench-explain: build
+	python3 -B harness/benches/explain.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)
 
 bench-triage: build
 	python3 harness/benches/triage.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)

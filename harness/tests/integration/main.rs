@@ -11,6 +11,7 @@ mod cli;
 mod client_programs;
 mod differential;
 mod etcd;
+mod explain;
 mod explore;
 mod findings;
 mod foreign;

@@ -23,8 +23,9 @@ const AFTER_HELP: &str = "\
 Example:
   grudge explain store/sim-raft-register/latest
 
-A run of simulated replicas is continued from many of its moments with other random choices, to find the event at which the \
-violation became likely. Any other run is repeated without each of its faults; shrink a long one first.
+The run is repeated with fewer and fewer of its faults, until a smallest set is left that still shows the violation. \
+That set is written to explained.toml in the run's folder. A run of simulated replicas is also continued from many of its \
+moments with other random choices, to find the event at which the violation became likely.
 
 Exit codes: 0 the explanation was written, 2 the violation did not come back in time, 254 bad arguments, 255 grudge \
 itself failed.";
@@ -37,7 +38,7 @@ pub(super) struct ExplainArgs {
     run: PathBuf,
     #[command(flatten)]
     system: super::recorded_system::RecordedSystemArgs,
-    /// For real or simulated programs, the number of runs without each fault
+    /// The number of runs that must pass without a fault before it counts as needed; a rare failure gets more
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     tries: u32,
     /// Time limit
@@ -72,9 +73,8 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let backend = results.backend();
     let lab = &mut Lab::new(backend, args.jobs.map(usize::from), Folders::Temporary(folder.path().to_owned()));
 
-    let store = folder.path().join("tries");
-    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, store: &store };
-    let explanation = explain::of_run(&spec, || results.faults_to_repeat(&folder), inquiry)?;
+    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path() };
+    let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, inquiry)?;
     drop(status);
 
     let Some(explanation) = explanation else {
@@ -89,8 +89,12 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     match args.json {
         true => terminal::print_json(&explanation)?,
         false => {
-            let report = store::relative(&folder.html());
-            terminal::print(&format!("{symptom}\n  {}\nreport: {report}\n", explanation.lines().join("\n  ")));
+            terminal::print(&format!("{symptom}\n  {}\n", explanation.lines().join("\n  ")));
+            if let Some(test) = explanation.needs().and_then(|needs| needs.test.as_ref()) {
+                terminal::print(&format!("test: {}\n", store::relative(&folder.path().join(test))));
+            }
+
+            terminal::print(&format!("report: {}\n", store::relative(&folder.html())));
             super::next_step::suggest_bug_report(folder.path());
         }
     }

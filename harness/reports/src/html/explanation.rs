@@ -3,11 +3,10 @@
 use grudge_testbed::console::names::capitalized;
 use maud::{Markup, html};
 
-use super::layout::table;
 use super::plots::figure;
 use super::text::sentence;
 use super::view::RunView;
-use crate::explanation::{Curve, Explanation, Need, Tries, WrongStep};
+use crate::explanation::{Curve, Explanation, Needs, WrongStep};
 use crate::plot::{self, TimeAxis};
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
@@ -15,14 +14,12 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     html! {
         section {
             h2 { "What had to happen" }
-            @match &explanation {
-                Explanation::Odds { curves, wrong_step } => {
-                    @for line in wrong_step.iter().flat_map(WrongStep::lines) { p { (sentence(&capitalized(&line))) "." } }
-                    @for curve in curves { (odds(run, curve)) }
-                    p.quiet { "Each continuation has other delays, losses and effects of crashes." }
-                }
-                Explanation::Needs { whole, parts } => (needs(*whole, parts)),
+            @if let Explanation::Odds { curves, wrong_step, .. } = &explanation {
+                @for line in wrong_step.iter().flat_map(WrongStep::lines) { p { (sentence(&capitalized(&line))) "." } }
+                @for curve in curves { (odds(run, curve)) }
+                p.quiet { "Each continuation has other delays, losses and effects of crashes." }
             }
+            @if let Some(found) = explanation.needs() { (needs(found)) }
         }
     }
 }
@@ -35,15 +32,11 @@ fn odds(run: &RunView<'_>, curve: &Curve) -> Markup {
     }
 }
 
-fn needs(whole: Tries, parts: &[Need]) -> Markup {
-    let rows = html! {
-        @for need in parts {
-            tr { td { (need.part) } td.number { (need.without) } td { (need.conclusion(whole)) } }
-        }
-    };
-
+fn needs(needs: &Needs) -> Markup {
     html! {
-        p { "With all its faults and settings, the test has failed in " (whole) " runs." }
-        (table(&["left out", "failed runs", "conclusion"], rows))
+        @for line in needs.lines() { p { (sentence(&capitalized(&line))) "." } }
+        @if let Some(test) = &needs.test {
+            p.quiet { "The test with only the needed faults is " code { (test) } " in the folder of this run." }
+        }
     }
 }

@@ -1,11 +1,14 @@
 //! Explains a violation: what had to happen for it.
 //!
-//! In a world that can branch, those are the events after which it could no longer be avoided ([`odds`]). Elsewhere it
-//! is the faults without which it does not come back ([`needs`]).
+//! In every world, those are the faults without which it does not come back ([`needs`]). In one that can branch, they are
+//! also the events after which it could no longer be avoided ([`odds`]).
 
 mod event;
+mod experiments;
 mod needs;
 pub(super) mod odds;
+mod reproduction;
+mod subsets;
 mod wrong_step;
 
 use std::path::Path;
@@ -21,22 +24,31 @@ use crate::lab::{Budget, Lab};
 /// What is to be explained, and the means for it.
 pub(crate) struct Inquiry<'a> {
     pub(crate) symptom: &'a Symptom,
-    /// The runs without each fault.
+    /// The runs that have to pass without a fault, at least.
     pub(crate) tries: u32,
     pub(crate) lab: &'a mut Lab,
     pub(crate) budget: Budget,
-    /// The folder for runs that are kept.
-    pub(crate) store: &'a Path,
+    /// The folder of the run, which gets the test with the faults that are needed.
+    pub(crate) folder: &'a Path,
 }
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub(crate) fn of_run(
     spec: &TestSpec,
-    read_schedule: impl FnOnce() -> Result<Schedule, Failure>,
+    schedule: &Schedule,
     inquiry: Inquiry<'_>,
 ) -> Result<Option<Explanation>, Failure> {
-    if inquiry.lab.abilities().can_branch {
-        return odds::of_test(spec, inquiry.symptom, inquiry.lab, inquiry.budget);
+    if !inquiry.lab.abilities().can_branch {
+        return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
     }
-    needs::of_run(spec, &read_schedule()?, inquiry)
+
+    // Either search could use up all the time, so the first gets at most half of it.
+    let Inquiry { symptom, lab, budget, .. } = inquiry;
+    let half = Budget::of(budget.left() / 2);
+    let needs = needs::of_run(spec, schedule, Inquiry { lab: &mut *lab, budget: half, ..inquiry })?;
+
+    Ok(match odds::of_test(spec, symptom, lab, budget)? {
+        Some(Explanation::Odds { curves, wrong_step, .. }) => Some(Explanation::Odds { curves, wrong_step, needs }),
+        _ => needs.map(Explanation::Needs),
+    })
 }

@@ -77,7 +77,7 @@ pub(crate) fn of_test(
     let answer = answer.filter(|step| damage.is_none_or(|jump| step.seconds <= jump.seconds));
 
     let wrong_step = wrong_step::by_invariant(spec, lab)?.or(answer);
-    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step }))
+    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step, needs: None }))
 }
 
 /// Returns true if most continuations turn from passing to failing at one event.

@@ -170,6 +170,9 @@ impl<'a> Attempts<'a> {
 }
 
 impl Cutoff {
+    /// Asks only whether a test can fail.
+    pub(crate) const AT_FIRST_FAILURE: Cutoff = Cutoff { needed: 1, enough: 1 };
+
     /// Returns true if the rest of the planned tries cannot change what becomes of a test.
     fn settles(self, outcome: &Outcome, planned: usize) -> bool {
         let Tries { failed, runs } = outcome.tries;

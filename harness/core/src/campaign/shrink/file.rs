@@ -1,6 +1,7 @@
 //! The file of a small test: comments that explain it, and the test for `grudge sim FILE` or `grudge test FILE`.
 
 use std::fmt::Write as _;
+use std::path::Path;
 
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::small_test::RUN_IT;
@@ -10,6 +11,7 @@ use grudge_testbed::console::names::{counted, value_name};
 use grudge_testbed::console::program;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store;
 
 use super::Reliability;
 
@@ -36,6 +38,22 @@ pub(super) fn text_with(
     reliability: Option<Reliability>,
 ) -> Result<String, Failure> {
     Ok(header(spec, judgements, command, reliability) + &test_text(spec)?)
+}
+
+/// Writes a test with the bundled programs of its clients beside it, and returns the text that `text_of` has made. The
+/// file names that of its system in a way that works in every checkout.
+pub(crate) fn write_test(
+    spec: &TestSpec,
+    file: &Path,
+    text_of: impl FnOnce(&TestSpec) -> Result<String, Failure>,
+) -> Result<String, Failure> {
+    let system = spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
+    let system = system.unwrap_or_else(|| spec.system.clone());
+    let text = text_of(&TestSpec { system, ..spec.clone() })?;
+
+    spec.lay_clients_beside(file)?;
+    store::write(file, text.as_bytes())?;
+    Ok(text)
 }
 
 /// Returns the comments at the top of the file: the bugs, the failed checks, the size of the test and its steps.

@@ -44,6 +44,7 @@ mod undecided;
 pub(crate) use attempts::Goal;
 pub(crate) use failed_run::Original;
 pub use failed_run::{FailedRun, scripted};
+pub(super) use file::write_test;
 pub use file::{recorded_failure, text};
 pub(super) use node_name::node_id;
 pub(crate) use policy::Origin;

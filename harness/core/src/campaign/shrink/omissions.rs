@@ -1,7 +1,6 @@
 //! A test without one of its parts: a step of its script, or an unusual setting. If the script repeats steps, it has to
 //! repeat all of them as one group.
 
-use grudge_reports::explanation::{Explanation, Need, Tries};
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::nemesis::{Repeat, Step, Trigger};
 use grudge_testbed::spec::TestSpec;
@@ -26,25 +25,23 @@ pub(crate) fn of(test: &TestSpec) -> Vec<Omission> {
         omissions.push(Omission { part: step.to_string(), test: TestSpec { script, ..test.clone() } });
     }
 
-    let settings = TestSpec { script: Vec::new(), ..test.clone() };
-    for plainer in passes::plainer_options(&settings) {
-        let part = settings.arguments_beyond(&plainer);
-        omissions.push(Omission { part, test: TestSpec { script: test.script.clone(), ..plainer } });
-    }
+    omissions.extend(of_settings(test));
     omissions
+}
+
+/// Leaves out each unusual setting in turn.
+pub(crate) fn of_settings(test: &TestSpec) -> Vec<Omission> {
+    let settings = TestSpec { script: Vec::new(), ..test.clone() };
+    let omission = |plainer: TestSpec| Omission {
+        part: settings.arguments_beyond(&plainer),
+        test: TestSpec { script: test.script.clone(), ..plainer },
+    };
+    passes::plainer_options(&settings).into_iter().map(omission).collect()
 }
 
 /// Lists them as a pass does. The last comes first, since later steps may depend on earlier ones.
 pub(super) fn candidates(test: &TestSpec) -> Vec<TestSpec> {
     of(test).into_iter().rev().map(|omission| omission.test).collect()
-}
-
-/// Returns the explanation of a test with these tries, unless there was no time to leave anything out.
-pub(crate) fn explanation(whole: Tries, parts: Vec<Need>) -> Option<Explanation> {
-    if parts.iter().all(|need| need.without.runs == 0) {
-        return None;
-    }
-    Some(Explanation::Needs { whole, parts })
 }
 
 /// Returns how often a script takes its steps.
@@ -62,13 +59,15 @@ pub(super) fn in_rounds(mut steps: Vec<Step>, times: usize) -> Vec<Step> {
 }
 
 /// Leaves out those steps whose faults a run has not injected. `recorded` has the fault of each step.
-pub(crate) fn only_injected(mut steps: Vec<Step>, recorded: &[RecordedFault]) -> Vec<Step> {
+pub(super) fn only_injected(steps: Vec<Step>, recorded: &[RecordedFault]) -> Vec<Step> {
     assert_eq!(steps.len(), recorded.len(), "each step has its fault");
+    keeping(steps, |index| recorded[index].done.is_some())
+}
 
-    for (index, fault) in recorded.iter().enumerate().rev() {
-        if fault.done.is_none() {
-            remove_step(&mut steps, index);
-        }
+/// Keeps only the steps at some indices of a script without repetitions.
+pub(crate) fn keeping(mut steps: Vec<Step>, is_kept: impl Fn(usize) -> bool) -> Vec<Step> {
+    for index in (0..steps.len()).rev().filter(|index| !is_kept(*index)) {
+        remove_step(&mut steps, index);
     }
     steps
 }

@@ -7,7 +7,7 @@
 use std::slice;
 use std::time::Duration;
 
-use grudge_reports::explanation::{Explanation, Need, Tries};
+use grudge_reports::explanation::{Explanation, Need, Needs, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
@@ -150,9 +150,11 @@ impl Shrinker {
         for omission in omissions::of(&smallest.trial.spec) {
             let rejected = self.rejected.iter().find(|rejected| rejected.test == omission.test);
             let without = rejected.map(|rejected| rejected.checked_tries).unwrap_or_default();
-            parts.push(Need { part: omission.part, without });
+            parts.push(Need::new(omission.part, without));
         }
-        omissions::explanation(smallest.checked_tries, parts)
+
+        let needs = Needs { whole: smallest.checked_tries, parts, left_out: Vec::new(), test: None };
+        (!needs.is_untried()).then_some(Explanation::Needs(needs))
     }
 
     /// Returns the result; `None` if no candidate has failed. Calls `on_measuring` with each test that is run again.

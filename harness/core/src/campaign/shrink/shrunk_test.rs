@@ -8,7 +8,6 @@ use grudge_reports::small_test::{CHOSEN_BY_THEM, FAILED_IN};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
-use grudge_testbed::store;
 
 use super::file;
 use crate::lab::{Lab, Trial};
@@ -56,17 +55,9 @@ impl ShrunkTest {
         self.failure.keep(store)
     }
 
-    /// Writes its file, with the bundled programs of its clients beside it, and returns the text. The file names that
-    /// of its system in a way that works in every checkout.
+    /// Writes its file, and returns the text.
     pub(crate) fn write(&self, file: &Path) -> Result<String, Failure> {
-        let spec = self.spec();
-        let system = spec.system.as_file_from(file.parent().unwrap_or(Path::new("")));
-        let system = system.unwrap_or_else(|| spec.system.clone());
-        let text = self.text_of(&TestSpec { system, ..spec.clone() })?;
-
-        spec.lay_clients_beside(file)?;
-        store::write(file, text.as_bytes())?;
-        Ok(text)
+        file::write_test(self.spec(), file, |spec| self.text_of(spec))
     }
 
     /// Returns the text of its file, with its system as the original run has recorded it.

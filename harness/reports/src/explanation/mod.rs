@@ -1,5 +1,7 @@
 //! `explanation.json`: what had to happen for the violation of a run.
 
+mod needs;
+
 use std::fmt;
 use std::path::Path;
 
@@ -7,6 +9,8 @@ use anyhow::{Context, Result};
 use grudge_testbed::store::json;
 use grudge_testbed::store::{self, RunFolder};
 use serde::{Deserialize, Serialize};
+
+pub use needs::{Need, Needs, Substitute};
 
 const FILE_NAME: &str = "explanation.json";
 
@@ -20,9 +24,12 @@ pub enum Explanation {
         /// The step that has most likely gone wrong, if anything points at one.
         #[serde(default, rename = "wrong-step", skip_serializing_if = "Option::is_none")]
         wrong_step: Option<WrongStep>,
+        /// The faults that it needs, if they were looked for.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        needs: Option<Needs>,
     },
-    /// On real processes: how often the whole test fails, and how often without each part.
-    Needs { whole: Tries, parts: Vec<Need> },
+    /// For programs: the faults and settings that it needs.
+    Needs(Needs),
 }
 
 /// A step of a node that has gone wrong.
@@ -90,13 +97,6 @@ pub struct Jump {
     pub after: Tries,
 }
 
-/// A fault or a setting of a test, with the runs without it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Need {
-    pub part: String,
-    pub without: Tries,
-}
-
 impl Explanation {
     /// Reads that of a run. Most have none.
     pub(super) fn read(folder: &Path) -> Option<Explanation> {
@@ -111,20 +111,24 @@ impl Explanation {
         Ok(())
     }
 
+    /// Returns what it says about the faults and settings that the violation needs.
+    pub fn needs(&self) -> Option<&Needs> {
+        match self {
+            Explanation::Odds { needs, .. } => needs.as_ref(),
+            Explanation::Needs(needs) => Some(needs),
+        }
+    }
+
     /// Returns it as lines of text.
     pub fn lines(&self) -> Vec<String> {
-        match self {
-            Explanation::Odds { curves, wrong_step } => {
-                wrong_step.iter().flat_map(WrongStep::lines).chain(curves.iter().flat_map(Curve::lines)).collect()
-            }
-            Explanation::Needs { whole, parts } => {
-                let lines = parts.iter().map(|need| match need.without.runs {
-                    0 => format!("not tried: {}", need.part),
-                    _ => format!("{}: `{}`; without it {} fail", need.conclusion(*whole), need.part, need.without),
-                });
-                [format!("with all parts, {whole} runs fail")].into_iter().chain(lines).collect()
-            }
+        let mut lines = Vec::new();
+        if let Explanation::Odds { curves, wrong_step, .. } = self {
+            lines.extend(wrong_step.iter().flat_map(WrongStep::lines));
+            lines.extend(curves.iter().flat_map(Curve::lines));
         }
+
+        lines.extend(self.needs().into_iter().flat_map(Needs::lines));
+        lines
     }
 }
 
@@ -160,19 +164,6 @@ impl Curve {
                 format!("at {seconds:.3} s {event}"),
                 format!("if {remedy} just before that, {before} runs fail; just after it, {after}"),
             ],
-        }
-    }
-}
-
-impl Need {
-    /// Says what its tries show, beside those of the whole test.
-    pub(super) fn conclusion(&self, whole: Tries) -> &'static str {
-        // The chance that a test that fails as often as the whole one passes all these tries.
-        let by_luck = (1.0 - whole.share().min(0.75)).powi(self.without.runs.cast_signed());
-        match self.without.failed {
-            1.. => "not needed",
-            0 if by_luck <= 0.1 => "needed",
-            0 => "undecided",
         }
     }
 }
