@@ -215,6 +215,18 @@ impl Outcome {
         }
     }
 
+    /// Lets its discounted failures count, if it has one that counts anyway.
+    pub(super) fn put_down_to_chance(&mut self) {
+        if self.first_failure.is_some() {
+            self.tries.failed += std::mem::take(&mut self.discounted);
+        }
+    }
+
+    /// Returns true if it has failed, but only in runs that do not count.
+    pub(super) fn is_discounted(&self) -> bool {
+        self.discounted > 0 && self.first_failure.is_none()
+    }
+
     /// Returns the tries that were checked to their end, with all their failures. An unchecked run or a discounted
     /// failure would otherwise make a part that the test lacks look needed.
     pub(crate) fn checked_tries(&self) -> Tries {

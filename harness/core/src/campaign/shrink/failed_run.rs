@@ -11,11 +11,16 @@ use grudge_testbed::nemesis::{Schedule, Trigger};
 use grudge_testbed::spec::require::Require;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::RunFolder;
+use jiff::SignedDuration;
 
 use crate::campaign::replay::open_run;
 
 /// The times of a script are rounded to so many milliseconds where runs are not timed more exactly.
 const ROUND_MILLIS: u64 = 10;
+
+/// Another run may take so many times as long to show a violation, and gets at least this time.
+const SLOWDOWN: f64 = 2.0;
+const MIN_TIME: SignedDuration = SignedDuration::from_secs(5);
 
 /// The run whose test is to be shrunk.
 pub(crate) struct Original<'a> {
@@ -26,14 +31,26 @@ pub(crate) struct Original<'a> {
 }
 
 impl Original<'_> {
-    /// Returns its test with a lower minimum of successful operations, if it has the default. A small test has few
-    /// operations, and should be valid once the defect is mended.
+    /// Returns its test with requirements that a small test still meets once the defect is mended.
     pub(super) fn requiring_few_operations(&self) -> TestSpec {
         let mut spec = self.spec.clone();
         if spec.require.ok == Require::default().ok {
             spec.require.ok = 1;
         }
+
+        // The operations that succeed during a fault may be the defect itself, as the reads of a deposed leader are.
+        spec.require.ok_during_faults = 0;
         spec
+    }
+
+    /// Returns its test with little more time than its run has used, if `fail-fast` has ended that early. The time that
+    /// the test names may be far more than a shrinking has.
+    pub(super) fn up_to_early_end(&self) -> TestSpec {
+        let Some(moment) = self.moment.filter(|_| self.spec.fail_fast) else { return self.spec.clone() };
+
+        let used = self.schedule.faults.iter().map(|fault| fault.start).fold(moment, f64::max);
+        let enough = SignedDuration::from_secs((used * SLOWDOWN).ceil() as i64).max(MIN_TIME);
+        TestSpec { time: self.spec.time.min(enough), ..self.spec.clone() }
     }
 
     /// Returns the faults that began before its violation showed.

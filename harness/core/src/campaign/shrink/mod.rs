@@ -13,8 +13,8 @@
 //! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002), greedy. The
 //! [search] begins with a script of the recorded faults that fails. A [pass](passes) lists simpler candidates, the
 //! boldest first; one that still fails replaces the test, and the pass is repeated. All passes run in turn until none
-//! helps any more. This ends, since every candidate is smaller than its test, except the one that turns `fail-fast`
-//! off, which may be longer. A candidate that the harness refuses is skipped, and so is one that leaves more checks
+//! helps any more. This ends, since every candidate is smaller than its test, except those that turn `fail-fast`
+//! off, which are tried once. A candidate that the harness refuses is skipped, and so is one that leaves more checks
 //! [undecided] than the test.
 //!
 //! The [`Shrinker`] runs the candidates in a lab, each [several times](attempts). Its [policy] says which passes are

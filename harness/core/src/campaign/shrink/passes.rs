@@ -1,6 +1,6 @@
 //! The passes, each of which simplifies a test in one way. Each lists candidates, the boldest first. Every candidate is
 //! smaller than the test in something that can only shrink: a count, a time, or the length of its description.
-//! The exception is [`without_early_end`].
+//! [`without_early_end`] is no pass, since its candidates may be longer.
 
 use std::time::Duration;
 
@@ -17,9 +17,8 @@ pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
 /// lost half of its faults.
-pub(super) const ALL: [Pass; 11] = [
+pub(super) const ALL: [Pass; 10] = [
     shorter_time,
-    without_early_end,
     lower_rate,
     fewer_faults,
     fewer_rounds,
@@ -32,8 +31,13 @@ pub(super) const ALL: [Pass; 11] = [
 ];
 
 /// The passes that have few candidates, and matter most to a reader.
-pub(super) const COARSE: [Pass; 6] =
-    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, without_early_end, fewer_nodes];
+pub(super) const COARSE: [Pass; 5] =
+    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
+
+/// The passes that a test with `fail-fast` gets while its failing runs still end early: one list for [`ALL`], and one
+/// for [`COARSE`].
+pub(super) const BEFORE_ALL: [Pass; 1] = [shorter_time];
+pub(super) const BEFORE_COARSE: [Pass; 4] = [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time];
 
 /// Of more faults than these, it takes too long to leave out one at a time.
 const FEW_FAULTS: usize = 4;
@@ -93,12 +97,10 @@ fn shorter_time(spec: &TestSpec) -> Vec<TestSpec> {
 }
 
 /// Lets a test go on after a violation, as it will once the defect is mended. An early end hides that a test is too
-/// short for its checks, so it may get some time back. That happens only once.
-fn without_early_end(spec: &TestSpec) -> Vec<TestSpec> {
-    if !spec.fail_fast {
-        return Vec::new();
-    }
-    [1, 2, 4].map(|factor| TestSpec { fail_fast: false, time: spec.time * factor, ..spec.clone() }).into()
+/// short for its checks, so it may get some of its time back, up to `longest`.
+pub(super) fn without_early_end(spec: &TestSpec, longest: SignedDuration) -> Vec<TestSpec> {
+    let lengths = distinct([1, 2, 4].map(|factor| spec.time.saturating_mul(factor).min(longest)));
+    lengths.into_iter().map(|time| TestSpec { fail_fast: false, time, ..spec.clone() }).collect()
 }
 
 /// Reduces the cluster to three nodes. Higher node numbers are mapped to these.

@@ -6,6 +6,7 @@ use grudge_testbed::spec::TestSpec;
 use super::attempts::{Cutoff, MEASURING_SEEDS, Seeds};
 use super::failed_run::{self, Original};
 use super::passes::{self, Pass};
+use super::undecided::UndecidedRuns;
 use super::{episodes, omissions};
 use crate::lab::Abilities;
 
@@ -39,10 +40,14 @@ pub(super) struct Policy {
     pub(super) starts: fn(&Original<'_>) -> Vec<TestSpec>,
     /// Set if the original test is known to fail here with its seed, so that it serves if none of those does.
     pub(super) trusts_original: bool,
+    /// Set if those tests differ only in their triggers and targets, so that the one which decides most checks is best.
+    pub(super) has_equal_starts: bool,
+    /// The passes that come before `fail-fast` is turned off, and those that follow.
+    pub(super) first_passes: &'static [Pass],
     pub(super) passes: &'static [Pass],
-    /// Set if the result should be valid once the defect is mended. A candidate then loses the steps that a run has not
-    /// come to, and must not leave a check [undecided](super::undecided) that the test before it has decided.
-    pub(super) keeps_checks_decided: bool,
+    /// The result should be valid once the defect is mended, so a candidate should leave no further check
+    /// [undecided](super::undecided).
+    pub(super) undecided: UndecidedRuns,
     /// The most candidates that are run together. Of these, the one that fails most often is chosen.
     pub(super) rivals: usize,
     pub(super) seeds: Seeds,
@@ -92,8 +97,10 @@ impl Policy {
         Policy {
             starts: |original| failed_run::scripted(original.spec, original.schedule),
             trusts_original: false,
+            has_equal_starts: true,
+            first_passes: &passes::BEFORE_ALL,
             passes: &passes::ALL,
-            keeps_checks_decided: true,
+            undecided: UndecidedRuns::Discounted,
             rivals: 1,
             seeds: Seeds::OwnAndLowest { count },
             enough: Some((count / ENOUGH_ONE_IN).max(1)),
@@ -112,6 +119,8 @@ impl Policy {
             starts: episodes::suspects,
             trusts_original: true,
             thins_out: true,
+            has_equal_starts: false,
+            first_passes: &passes::BEFORE_COARSE,
             passes: &passes::COARSE,
             enough: Some(2),
             confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
@@ -122,10 +131,12 @@ impl Policy {
     /// Where no two runs are the same and each is costly, one failure proves that a candidate can fail.
     fn by_one_failure(tries: u32) -> Policy {
         Policy {
-            starts: |original| failed_run::scripted_with_round_times(original.spec, original.schedule),
+            starts: |original| failed_run::scripted_with_round_times(&original.up_to_early_end(), original.schedule),
             trusts_original: false,
+            has_equal_starts: true,
+            first_passes: &passes::BEFORE_ALL,
             passes: &passes::ALL,
-            keeps_checks_decided: true,
+            undecided: UndecidedRuns::Discounted,
             rivals: 1,
             seeds: Seeds::Own { tries },
             enough: Some(1),
@@ -141,11 +152,18 @@ impl Policy {
     /// episodes, and then the ways to leave out one part of the best. Those runs also tell which parts are needed.
     fn by_comparison() -> Policy {
         Policy {
-            starts: episodes::suspects,
+            // An early end saves no time here, since a comparison waits for the runs that pass.
+            starts: |original| {
+                episodes::suspects(&Original {
+                    spec: &TestSpec { fail_fast: false, ..original.spec.clone() },
+                    ..*original
+                })
+            },
             trusts_original: false,
+            has_equal_starts: false,
+            first_passes: &[],
             passes: &[omissions::candidates],
-            // Runs that share the processors leave checks undecided by chance.
-            keeps_checks_decided: false,
+            undecided: UndecidedRuns::PutDownToChance,
             rivals: usize::MAX,
             seeds: Seeds::Near { tries: TRIES_OF_AN_EPISODE },
             enough: None,
@@ -161,6 +179,9 @@ impl Policy {
     pub(super) fn prune_with(&mut self, seeds: Seeds) {
         self.seeds = seeds;
         self.enough = Some(1);
+
+        // A fault that only keeps a check decided would be taken for a cause as well.
+        self.undecided = UndecidedRuns::Counted;
     }
 
     /// Returns how often a candidate must fail to replace a test that has failed so often.

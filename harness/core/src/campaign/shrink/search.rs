@@ -28,6 +28,11 @@ pub trait CandidateRunner {
         1
     }
 
+    /// Returns how many of the last rivals have failed, but in runs that do not count since they left a check undecided.
+    fn discounted(&self) -> usize {
+        0
+    }
+
     /// Returns the best of such rivals among those that still fail. Unless it is overridden, that is the first.
     ///
     /// # Errors
@@ -51,7 +56,9 @@ pub struct ShrinkSearch<'a> {
 pub struct SearchStats {
     /// Candidates that failed as the original did.
     pub failed: usize,
-    /// Candidates that did not.
+    /// Candidates that failed so, too, but were rejected since they left a further check undecided.
+    pub discounted: usize,
+    /// Candidates that did not fail so.
     pub passed: usize,
     /// Candidates that could not be run.
     pub refused: usize,
@@ -84,10 +91,23 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Reduces a failing test until no pass helps or the time limit is reached.
     pub fn shrink(&mut self, failing: TestSpec) -> TestSpec {
+        let failing = self.let_run_to_its_end(&passes::BEFORE_ALL, failing);
         self.shrink_by(&passes::ALL, failing)
     }
 
-    /// Does the same with these passes only.
+    /// Shortens a test with `fail-fast` by these passes, and then tries once to turn that off.
+    pub(super) fn let_run_to_its_end(&mut self, passes: &[Pass], failing: TestSpec) -> TestSpec {
+        if !failing.fail_fast {
+            return failing;
+        }
+
+        let longest = failing.time;
+        let short = passes.iter().fold(failing, |smallest, pass| self.exhaust(*pass, smallest));
+        let whole = self.first_failing(&passes::without_early_end(&short, longest));
+        whole.inspect(|whole| (self.found)(whole)).unwrap_or(short)
+    }
+
+    /// Reduces a failing test by these passes.
     pub(super) fn shrink_by(&mut self, passes: &[Pass], failing: TestSpec) -> TestSpec {
         let mut smallest = failing;
         loop {
@@ -132,7 +152,11 @@ impl<'a> ShrinkSearch<'a> {
                 // The run may have been interrupted.
                 Ok(None) if self.runner.out_of_time(SignedDuration::ZERO) => return None,
                 Err(_) if interrupt::requested() => return None,
-                Ok(None) => self.tried.passed += rivals.len(),
+                Ok(None) => {
+                    let discounted = self.runner.discounted().min(rivals.len());
+                    self.tried.discounted += discounted;
+                    self.tried.passed += rivals.len() - discounted;
+                }
                 Err(failure) => {
                     tracing::debug!("a candidate cannot be run: {failure}");
                     self.tried.refused += rivals.len();
@@ -147,9 +171,14 @@ impl<'a> ShrinkSearch<'a> {
 
 impl fmt::Display for SearchStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let SearchStats { failed, passed, refused, refusal } = self;
-        let all = failed + passed + refused;
-        write!(f, "{all} candidates tried: {failed} still failed, {passed} no longer failed, {refused} refused")?;
+        let SearchStats { failed, discounted, passed, refused, refusal } = self;
+        let all = failed + discounted + passed + refused;
+
+        write!(f, "{all} candidates tried: {failed} still failed, ")?;
+        if *discounted > 0 {
+            write!(f, "{discounted} failed but left another check unknown, ")?;
+        }
+        write!(f, "{passed} no longer failed, {refused} refused")?;
 
         match refusal {
             Some(refusal) => write!(f, " (the first: {refusal})"),

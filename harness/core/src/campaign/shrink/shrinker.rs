@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use grudge_reports::explanation::{Explanation, Need, Needs, Tries};
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
@@ -16,7 +17,7 @@ use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
 use super::policy::{Confirmation, Origin, Policy};
 use super::shrunk_test::RELIABLE;
 use super::time_limit::TimeLimit;
-use super::undecided::UndecidedChecks;
+use super::undecided::{UndecidedChecks, UndecidedRuns};
 use super::{
     CandidateRunner, Original, Reliability, SearchStats, ShrinkSearch, ShrunkTest, episodes, missed_steps, omissions,
 };
@@ -35,6 +36,8 @@ pub(crate) struct Shrinker {
     accepted: Vec<Accepted>,
     /// The candidates that have not replaced the last of those.
     rejected: Vec<Rejected>,
+    /// The number of the last rivals that have failed only in runs that do not count.
+    discounted: usize,
 }
 
 /// A candidate that has failed often enough.
@@ -62,7 +65,7 @@ impl Shrinker {
     pub(crate) fn new(lab: Lab, goal: Goal, origin: Origin, time: Duration) -> Shrinker {
         let policy = Policy::new(lab.abilities(), origin);
         let time = TimeLimit::new(time, lab.abilities(), &policy);
-        Shrinker { lab, goal, policy, time, accepted: Vec::new(), rejected: Vec::new() }
+        Shrinker { lab, goal, policy, time, accepted: Vec::new(), rejected: Vec::new(), discounted: 0 }
     }
 
     /// Reproduces the failure of a run, and reduces its test. Calls `on_smaller` with each smaller one.
@@ -74,7 +77,7 @@ impl Shrinker {
         original: &Original<'_>,
         on_smaller: &dyn Fn(&TestSpec),
     ) -> Result<SearchEnd, Failure> {
-        let Policy { starts, trusts_original, passes, pruning, .. } = self.policy;
+        let Policy { starts, trusts_original, first_passes, passes, pruning, .. } = self.policy;
         let original = &Original { spec: &original.requiring_few_operations(), ..*original };
 
         let thinned = self.thin_out(original, on_smaller);
@@ -87,13 +90,19 @@ impl Shrinker {
         };
 
         let mut search = ShrinkSearch::new(self, on_smaller);
-        let mut failing = search.reproduce_by(&starts)?.or(thinned);
+        let reproduced = search.reproduce_by(&starts)?;
+        let mut tried = search.tried;
+
+        let mut failing = reproduced.map(|first| self.better_start(&starts).unwrap_or(first)).or(thinned);
         if failing.is_none() && trusts_original {
             failing = Some(original.spec.clone());
         }
 
+        let mut search = ShrinkSearch::new(self, on_smaller);
+        search.tried = tried;
+        let failing = failing.map(|failing| search.let_run_to_its_end(first_passes, failing));
         let mut smallest = failing.map(|failing| search.shrink_by(passes, failing));
-        let mut tried = search.tried;
+        tried = search.tried;
 
         self.time.pruning_reserve = Duration::ZERO;
         for seeds in pruning {
@@ -111,6 +120,30 @@ impl Shrinker {
 
         let length = smallest.as_ref().or(starts.first()).map_or(SignedDuration::ZERO, |test| test.time);
         Ok(SearchEnd { tried, has_reproduced: !self.accepted.is_empty(), is_out_of_time: self.out_of_time(length) })
+    }
+
+    /// Returns a later one of the starts that fails with fewer undecided checks than the one that has just failed. No
+    /// pass could decide those, since a candidate only has to be as good as its test.
+    pub(super) fn better_start(&mut self, starts: &[TestSpec]) -> Option<TestSpec> {
+        // An early end leaves a check undecided in all of them.
+        let first = self.last_failure().filter(|first| self.policy.has_equal_starts && !first.spec.fail_fast)?;
+        let undecided = UndecidedChecks::of(first.judgements()).count();
+        if undecided == 0 {
+            return None;
+        }
+
+        let is_first = |start: &TestSpec| TestSpec { seed: first.spec.seed, ..start.clone() } == first.spec;
+        let tried = starts.iter().position(is_first).map_or(0, |index| index + 1);
+
+        starts[tried..].iter().find_map(|start| {
+            // One run tells, since most violations leave the same checks undecided whatever the script is.
+            let Shrinker { lab, goal, time, .. } = self;
+            let mut attempts = Attempts::new(lab, goal, Seeds::Own { tries: 1 }, time.budget);
+            let outcome = attempts.run_if(slice::from_ref(start), &mut |test| time.start(test.time)).ok()?.pop()?;
+
+            let is_better = UndecidedChecks::of(outcome.first_failure?.judgements()).count() < undecided;
+            if is_better { self.still_fails(start).ok().flatten() } else { None }
+        })
     }
 
     /// Removes whole episodes from a long script, with one run for each candidate. Returns none if it has removed none.
@@ -197,14 +230,19 @@ impl Shrinker {
 
     /// Runs candidates as far as the time allows.
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Option<Cutoff>) -> Result<Vec<Outcome>, Failure> {
-        let smallest = self.last_failure().filter(|_| self.policy.keeps_checks_decided);
+        let smallest = self.last_failure().filter(|_| self.policy.undecided != UndecidedRuns::Counted);
         let tolerated = smallest.map(|trial| UndecidedChecks::of(trial.judgements()));
         let Shrinker { lab, goal, policy, time, .. } = self;
 
         // The lab also knows how long a cluster takes to start and to end.
         let budget = if policy.always_runs_once { Budget::UNLIMITED } else { time.budget };
         let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, tolerated: tolerated.as_ref(), budget };
-        attempts.run_if(tests, &mut |test| time.start(test.time))
+        let mut outcomes = attempts.run_if(tests, &mut |test| time.start(test.time))?;
+
+        if policy.undecided == UndecidedRuns::PutDownToChance {
+            outcomes.iter_mut().for_each(Outcome::put_down_to_chance);
+        }
+        Ok(outcomes)
     }
 
     fn accept(&mut self, candidate: Accepted) {
@@ -221,8 +259,7 @@ impl Shrinker {
     /// Returns a candidate that is shorter than the last failure without the steps that would come after its end. With
     /// them, it would miss them, or go into overtime and last as long as before.
     fn without_late_steps(&self, candidate: &TestSpec) -> TestSpec {
-        if self.policy.keeps_checks_decided
-            && let Some(last) = self.last_failure()
+        if let Some(last) = self.last_failure()
             && last.spec.time > candidate.time
             && last.spec.script == candidate.script
             && let Some(shorter) = missed_steps::in_time(candidate, &last.faults())
@@ -235,7 +272,14 @@ impl Shrinker {
     /// Returns the smallest candidate without the steps that its run has missed, if it fails without them. With them,
     /// it would be `unknown` once the defect is mended.
     fn without_missed_steps(&mut self) -> Option<TestSpec> {
-        let last = self.last_failure().filter(|_| self.policy.keeps_checks_decided)?;
+        // A step that one run has missed by chance is needed in the next.
+        let last = self.last_failure().filter(|_| self.policy.undecided != UndecidedRuns::PutDownToChance)?;
+
+        // Listing the faults of a simulation takes as long as writing its results.
+        if !UndecidedChecks::of(last.judgements()).include(&CheckId::Faults) {
+            return None;
+        }
+
         let shorter = missed_steps::without(&last.spec, &last.faults())?;
         self.still_fails(&shorter).ok().flatten()
     }
@@ -322,10 +366,15 @@ impl CandidateRunner for Shrinker {
         self.policy.rivals
     }
 
+    fn discounted(&self) -> usize {
+        self.discounted
+    }
+
     fn best_of(&mut self, rivals: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
         let tests: Vec<TestSpec> = rivals.iter().map(|candidate| self.without_late_steps(candidate)).collect();
         let needed = self.policy.failures_needed(self.accepted.last().map_or(0, |last| last.tries.failed));
         let mut outcomes = self.try_in_time(&tests, self.policy.cutoff(needed))?;
+        self.discounted = outcomes.iter().filter(|outcome| outcome.is_discounted()).count();
 
         // Of those that fail equally often, the first is the boldest.
         let best = (0..outcomes.len()).rev().max_by_key(|index| outcomes[*index].tries.failed);

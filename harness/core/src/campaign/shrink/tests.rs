@@ -14,7 +14,9 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::require::Require;
 use jiff::SignedDuration;
 
-use super::{CandidateRunner, Goal, Origin, Original, ShrinkSearch, Shrinker, omissions, passes, scripted};
+use super::{
+    CandidateRunner, Goal, Origin, Original, SearchStats, ShrinkSearch, Shrinker, omissions, passes, scripted,
+};
 use crate::lab::{Lab, Trial};
 
 /// Fails if the condition holds, for a limited number of candidates.
@@ -283,6 +285,75 @@ fn a_test_that_ends_early_is_shortened_before_it_runs_to_its_end() {
     let small =
         shrink(TestSpec { fail_fast: true, time: SignedDuration::from_hours(1), ..example_test() }, &mut runner);
     assert_eq!((small.fail_fast, small.time), (false, SignedDuration::from_secs(5)));
+}
+
+#[test]
+fn an_early_end_that_has_to_stay_is_tried_once_and_within_the_time_of_the_test() {
+    let mut runner = Fake::new(|spec| spec.fail_fast);
+    let test = TestSpec { fail_fast: true, time: SignedDuration::from_secs(3), ..long() };
+
+    let small = ShrinkSearch::new(&mut runner, &|_| {}).let_run_to_its_end(&passes::BEFORE_ALL, test.clone());
+    assert_eq!((small.fail_fast, small.time.as_secs()), (true, 1));
+
+    let lengths = passes::without_early_end(&small, test.time).into_iter().map(|spec| spec.time.as_secs());
+    assert_eq!(Vec::from_iter(lengths), [1, 2, 3]);
+    assert!(passes::ALL.iter().flat_map(|pass| pass(&test)).all(|spec| spec.fail_fast), "no pass tries it again");
+}
+
+#[test]
+fn a_real_test_that_has_ended_early_begins_with_little_more_time_than_it_has_used() {
+    let schedule = toml::from_str("[[fault]]\nstart = 9.0\nwhen.calm = '1s'\ndrawn.kill = 'one'").expect("a schedule");
+    let seconds = |fail_fast, moment| {
+        let spec = &TestSpec { fail_fast, time: SignedDuration::from_hours(1), ..example_test() };
+        Original { spec, schedule: &schedule, moment }.up_to_early_end().time.as_secs()
+    };
+
+    assert_eq!([seconds(true, Some(10.2)), seconds(true, Some(4.0))], [21, 18]);
+    assert_eq!([seconds(true, None), seconds(false, Some(10.2))], [3_600; 2]);
+}
+
+#[test]
+fn a_small_test_does_not_require_the_operations_that_only_its_bug_lets_succeed() {
+    // Once the bug is mended, a leader that is cut off answers no read.
+    let mended = shrunk_and_mended(&format!("require.ok-during-faults = 3\n{STALE_READ}"));
+    assert_eq!((mended.spec.require.ok_during_faults, mended.verdict()), (0, Verdict::Valid), "{:?}", mended.spec);
+}
+
+#[test]
+fn a_start_that_decides_all_checks_replaces_one_that_does_not() {
+    let decided = parsed(STALE_READ);
+    let undecided = parsed(&format!("require.ok = 100000\n{STALE_READ}"));
+
+    let (mut shrinker, _) = shrinker_for(&decided, 1, Origin::Test { tries: 2 }, Duration::MAX);
+    assert!(shrinker.still_fails(&undecided).expect("it can be run").is_some());
+
+    let starts = [undecided, decided];
+    assert_eq!(shrinker.better_start(&starts).map(|start| start.require), Some(Require::default()));
+    assert_eq!(shrinker.better_start(&starts), None, "nothing is left to decide");
+}
+
+/// Shrinks a test whose bug needs no fault, but which is `unknown` without the kill of its leader.
+fn shrunk_with_a_required_election(origin: Origin) -> (TestSpec, SearchStats) {
+    let kill = "script = [{ when = { at = '100ms' }, fault = { kill = 'leader' }, hold = '500ms' }]";
+    let spec = parsed(&format!("require.leader-changes = 1\n{kill}\n{EARLY_CONTAINER}"));
+    let (mut shrinker, schedule) = shrinker_for(&spec, 1, origin, Duration::MAX);
+
+    let end = shrinker.search(&Original { spec: &spec, schedule: &schedule, moment: None }, &|_| {});
+    (shrinker.last_failure().expect("it fails again").spec.clone(), end.expect("it can be run").tried)
+}
+
+#[test]
+fn a_candidate_whose_failure_does_not_count_is_not_said_to_have_passed() {
+    let (small, tried) = shrunk_with_a_required_election(Origin::Test { tries: 2 });
+
+    assert_eq!(small.script.len(), 1);
+    assert!(tried.to_string().contains("failed but left another check unknown"), "{tried}");
+}
+
+#[test]
+fn a_search_keeps_no_fault_only_because_a_check_would_be_unknown_without_it() {
+    let (small, _) = shrunk_with_a_required_election(Origin::Search);
+    assert_eq!(small.script, []);
 }
 
 #[test]

@@ -5,6 +5,19 @@
 
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{CheckRecord, FailureClass};
+use grudge_testbed::finding::CheckId;
+
+/// What becomes of a failure whose run has left a check undecided that the test before it has decided.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum UndecidedRuns {
+    /// It does not count.
+    Discounted,
+    /// It counts if another failure of the same test has decided those checks. Runs that share the processors leave
+    /// checks undecided by chance.
+    PutDownToChance,
+    /// It counts.
+    Counted,
+}
 
 /// The checks that count for the verdict of a run, and are `unknown`.
 #[derive(Debug)]
@@ -21,6 +34,14 @@ impl UndecidedChecks {
     pub(super) fn of(judgements: &[CheckRecord]) -> UndecidedChecks {
         let undecided = judgements.iter().filter(|it| !it.finding && matches!(it.verdict, Verdict::Unknown { .. }));
         UndecidedChecks(undecided.map(|it| UndecidedCheck { name: it.checker.clone(), class: it.class }).collect())
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn include(&self, check: &CheckId) -> bool {
+        self.0.iter().any(|undecided| undecided.name == check.name())
     }
 
     /// Returns true if a run with these results has left no other check undecided.
