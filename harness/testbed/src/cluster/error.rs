@@ -89,7 +89,7 @@ pub enum ClusterError {
     /// A node exited before the cluster was ready.
     #[error(
         "{node} exited during its start ({status}){hint}; its log ends with:\n{log}",
-        hint = hint(status, log),
+        hint = hint(*code, log),
         log = indented(log)
     )]
     Died {
@@ -97,6 +97,8 @@ pub enum ClusterError {
         node: String,
         /// Its exit status.
         status: String,
+        /// Its exit code, unless a signal has ended it.
+        code: Option<i32>,
         /// The last lines of its log.
         log: Vec<String>,
     },
@@ -146,10 +148,10 @@ pub enum HostError {
 }
 
 /// Returns a likely reason for an exit.
-fn hint(status: &str, log: &[String]) -> &'static str {
+fn hint(code: Option<i32>, log: &[String]) -> &'static str {
     let changes_user = |line: &String| ["chown", "gosu", "su-exec", "setpriv"].iter().any(|tool| line.contains(tool));
 
-    if status.starts_with("exit code 0") {
+    if code == Some(0) {
         ", as a daemon does: start it in the foreground, or give a job `once = true`"
     } else if !sandbox::has_all_users() && log.iter().any(changes_user) {
         ", perhaps since only root can change users: set `user` to the one that it would change to"

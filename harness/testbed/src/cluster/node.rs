@@ -38,6 +38,9 @@ pub struct Crash {
     pub node: String,
     /// Its exit status: `exit code 101`, `killed by SIGSEGV`.
     pub status: String,
+    /// Its exit code, if it exited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<i32>,
     /// The number of the signal that ended it; none if it exited.
     #[serde(default)]
     pub signal: Option<i32>,

@@ -1,12 +1,15 @@
 //! Waits until a node meets a condition, which its log or its role shows.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use grudge_linux::simulation::{self, Request};
 use grudge_workloads::client::{Connect, Role};
-use tokio::time::sleep;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 
 use super::file_writes::FileWrites;
 use super::node::Node;
@@ -76,7 +79,7 @@ async fn wait_for_role(mut countdown: Countdown, nodes: Vec<Node>, connect: Arc<
         let answers = roles::roles(&nodes, connect.as_ref()).await;
         for (index, ((node, last_role), answer)) in nodes.iter().zip(&mut last_roles).zip(answers).enumerate() {
             let Ok(role) = answer else {
-                has_been_down[index] |= answer.is_err_and(|error| error.ends_with("refused"));
+                has_been_down[index] = has_been_down[index] || is_closed(node).await;
                 continue;
             };
 
@@ -93,4 +96,16 @@ async fn wait_for_role(mut countdown: Countdown, nodes: Vec<Node>, connect: Arc<
 
         sleep(ASK_INTERVAL).await;
     }
+}
+
+/// Returns true if nothing listens at the client port of a node. The error of a client would not tell: each has its
+/// own words for that, and a server may use the same for a request that it turns down.
+async fn is_closed(node: &Node) -> bool {
+    let Some(address) = node.listener() else { return false };
+    if simulation::is_inside() {
+        return matches!(simulation::ask(&Request::Listens(address)), Ok(false));
+    }
+
+    let connected = timeout(ASK_INTERVAL, TcpStream::connect(address)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }

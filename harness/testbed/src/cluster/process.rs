@@ -467,6 +467,7 @@ impl Supervisor {
         Crash {
             node: self.node.clone(),
             status: describe_crash(status, first),
+            code: status.code(),
             signal: status.signal(),
             killed: false,
             after: None,

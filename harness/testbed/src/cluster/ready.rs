@@ -29,7 +29,7 @@ pub(super) async fn first_accepting(
 
 /// Fails if a node has crashed.
 pub(super) fn no_crash(observer: &NodeObserver) -> Result<(), ClusterError> {
-    let Some(Crash { node, status, mut log, last_words, .. }) = observer.crashes().into_iter().next() else {
+    let Some(Crash { node, status, code, mut log, last_words, .. }) = observer.crashes().into_iter().next() else {
         return Ok(());
     };
 
@@ -41,7 +41,7 @@ pub(super) fn no_crash(observer: &NodeObserver) -> Result<(), ClusterError> {
     let index = observer.nodes().iter().position(|other| other.name == node);
     let roles = observer.roles.iter().filter(|role| index.is_some_and(|index| role.nodes.contains(&index)));
     let roles = Vec::from_iter(roles.map(|role| role.name.clone()));
-    Err(ClusterError::Died { node: title(&node, &roles), status, log })
+    Err(ClusterError::Died { node: title(&node, &roles), status, code, log })
 }
 
 /// Waits until the first `count` nodes are ready.

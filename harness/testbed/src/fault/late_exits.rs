@@ -81,7 +81,16 @@ impl Watcher {
         // The node stays down by the harness's failure, which must not be held against the system.
         if let Err(error) = state.restart(&[self.node]).await {
             let after = Some(format!("its exit was excused, and grudge could not start it again ({error})"));
-            let crash = Crash { node, status, signal: None, killed: false, after, log: Vec::new(), last_words: None };
+            let crash = Crash {
+                node,
+                status,
+                code: None,
+                signal: None,
+                killed: false,
+                after,
+                log: Vec::new(),
+                last_words: None,
+            };
             state.crashes.lock().expect("the mutex is not poisoned").push(crash);
         }
     }

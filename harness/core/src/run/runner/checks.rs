@@ -369,6 +369,7 @@ mod tests {
         Crash {
             node: "n1".to_owned(),
             status: "in any words".to_owned(),
+            code: None,
             signal,
             killed: false,
             after: None,

@@ -146,8 +146,6 @@ fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<Option<En
 }
 
 fn failure_of_guest(code: Option<i32>, errors: &str, record: &Record) -> Failure {
-    // The process that has passed Ctrl-C on has said so already.
-    let errors = errors.lines().filter(|line| !line.starts_with("grudge: stopping")).collect::<Vec<_>>().join("\n");
     let message = errors.trim().trim_start_matches("grudge: ").to_owned();
     match code {
         Some(code) if code == Exit::BadArguments as i32 => Failure::BadArguments(message),

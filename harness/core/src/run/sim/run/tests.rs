@@ -150,6 +150,7 @@ fn a_crash_ends_the_run_and_is_judged_as_on_real_processes() {
     let crash = Crash {
         node: "n3".to_owned(),
         status: "exit code 3".to_owned(),
+        code: Some(3),
         signal: None,
         killed: false,
         after: None,
