@@ -187,6 +187,9 @@ pub trait Connect: Send + Sync {
     /// which it records as failed, since nothing was sent.
     async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String>;
 
+    /// Ends whatever outlives a client that was dropped, such as its process. The next one may get another timeout.
+    fn disconnect(&self) {}
+
     /// Asks a node for its role. From it the harness learns the leader, and when the cluster serves.
     ///
     /// # Errors

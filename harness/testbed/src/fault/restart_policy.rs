@@ -76,7 +76,7 @@ fn crash_of(process: &NodeProcess) -> Option<Crash> {
     Some(Crash {
         node: process.node.name.clone(),
         status,
-        code: None,
+        code: process.ended()?.code(),
         signal: None,
         killed: false,
         after: None,

@@ -186,9 +186,8 @@ fn failed_node(crash: &Crash) -> Box<FailedNode> {
 
 /// Tells the first crash from others: by the line in which its node has said why, or else by its exit code.
 fn crash_detail(crashes: &[Crash]) -> Option<String> {
-    let Crash { last_words, signal, status, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
-    let code = status.split(|c: char| !c.is_ascii_digit()).find(|digits| !digits.is_empty() && signal.is_none());
-    last_words.as_ref().and_then(log_signature::of_last_words).or(code.map(str::to_owned))
+    let Crash { last_words, code, .. } = crashes.iter().find(|crash| is_unexplained(crash))?;
+    last_words.as_ref().and_then(log_signature::of_last_words).or(code.map(|code| code.to_string()))
 }
 
 /// Returns the end of a sentence that shows a node's last log lines.
@@ -389,7 +388,7 @@ mod tests {
     fn crashes_are_told_apart_by_their_fatal_line_or_their_exit_code() {
         let detail = |line: &str| {
             crash_detail(&[Crash {
-                status: "exit code 3".to_owned(),
+                code: Some(3),
                 last_words: grudge_testbed::cluster::LastWords::find(line, false),
                 ..crash(None)
             }])

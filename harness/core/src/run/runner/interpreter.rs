@@ -20,7 +20,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::caveats::AnswerTally;
-use super::core::{Assignment, Completion, Crew, HistoryWriter, RunnerCore};
+use super::core::{Completion, Crew, HistoryWriter, Order, RunnerCore};
 use super::history_file::HistoryFile;
 use super::monitor::{DetectedViolation, ViolationMonitor};
 use super::progress::ProgressLine;
@@ -35,7 +35,7 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// The task of a worker, and the channel for its operations.
 struct WorkerTask {
     /// None once the worker was told to close its client and to end.
-    calls: Option<mpsc::Sender<Assignment>>,
+    calls: Option<mpsc::Sender<Order>>,
     task: JoinHandle<()>,
 }
 
@@ -288,9 +288,9 @@ impl Interpreter {
         // The invocations must be on disk before they are sent.
         self.core.history_mut().flush()?;
 
-        for call in round.calls {
-            let calls = self.workers[call.worker.0].calls.as_ref().expect("only a worker that is done is dismissed");
-            if calls.send(call).await.is_err() {
+        for (worker, order) in round.orders {
+            let calls = self.workers[worker.0].calls.as_ref().expect("only a worker that is done is dismissed");
+            if calls.send(order).await.is_err() {
                 self.check_workers()?;
             }
         }

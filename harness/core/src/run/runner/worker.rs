@@ -11,7 +11,7 @@ use grudge_workloads::operation::{Invocation, Outcome, of_program};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
-use super::core::{Assignment, Completion};
+use super::core::{Completion, Order};
 
 /// A client that exceeds its own timeout is given up after this time. The outcome of its operation is unknown.
 const GRACE_PERIOD: Duration = Duration::from_secs(2);
@@ -21,17 +21,22 @@ pub(crate) async fn run_worker(
     worker: Worker,
     mut target: Target,
     (connect, mut state): (Arc<dyn Connect>, watch::Receiver<ClientState>),
-    mut calls: mpsc::Receiver<Assignment>,
+    mut calls: mpsc::Receiver<Order>,
     completions: mpsc::UnboundedSender<Completion>,
 ) {
     let time_to_close = target.timeout + GRACE_PERIOD;
     let mut client: Option<Box<dyn Client>> = None;
 
-    while let Some(Assignment { invocation, new_timeout, .. }) = calls.recv().await {
-        if let Some(timeout) = new_timeout {
-            target.timeout = timeout;
-            client = None;
-        }
+    while let Some(order) = calls.recv().await {
+        let invocation = match order {
+            Order::Perform(invocation) => invocation,
+            Order::Reconnect { timeout } => {
+                target.timeout = timeout;
+                client = None;
+                connect.disconnect();
+                continue;
+            }
+        };
 
         let timer = ClientTimer { limit: target.timeout + GRACE_PERIOD, state: &mut state };
         let called = transcript::record(call(&mut client, &target, &*connect, &invocation, timer));

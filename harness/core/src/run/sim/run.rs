@@ -306,8 +306,8 @@ impl SimRun {
     /// Hands out operations, and returns the latest time to ask again.
     fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Duration> {
         let round = self.core.dispatch(generator, end)?;
-        for call in round.calls {
-            self.cluster.lock().world.invoke(call);
+        for (worker, order) in round.orders {
+            self.cluster.lock().world.order(worker, order);
         }
 
         // An operation that needs no server has ended already, and its worker is free again.

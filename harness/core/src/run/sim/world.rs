@@ -8,8 +8,9 @@ use grudge_testbed::cluster::{FailpointStop, NodeEvent, Observation};
 use grudge_testbed::fault::Standing;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults};
 use grudge_workloads::check::CheckRecord;
+use grudge_workloads::generator::Worker;
 
-use crate::run::runner::core::{Assignment, Completion};
+use crate::run::runner::core::{Completion, Order};
 
 pub(super) const NO_BACKUPS: &str = "this system has no backups";
 
@@ -35,8 +36,8 @@ pub(super) trait World: Send {
     /// Names all that triggers wait for. Messages are events only while they are named here.
     fn watch(&mut self, observations: &[&Observation]);
 
-    /// Has the client of a free worker begin an operation.
-    fn invoke(&mut self, call: Assignment);
+    /// Has a free worker begin an operation, or drop its client.
+    fn order(&mut self, worker: Worker, order: Order);
 
     /// Lets the clients handle their answers and timeouts. It is called after the events of that time were handled.
     fn serve_clients(&mut self);

@@ -173,20 +173,15 @@ impl ClientSlot {
         Ok(process)
     }
 
-    /// Takes the pipes to the current process, or starts a new one if that has ended or has another timeout.
+    /// Takes the pipes to the current process, or starts a new one if that has ended.
     async fn acquire_pipe(&self, target: &Target) -> Result<ClientPipe, String> {
-        let earlier = lock(&self.0.target).replace(target.clone());
+        *lock(&self.0.target) = Some(target.clone());
         let idle = lock(&self.0.pipe).take();
-
         if let Some(pipe) = idle {
-            if pipe.process.ended().is_some() {
-                self.report(&pipe.process, &PipeError::AlreadyEnded);
-            } else if earlier.is_none_or(|earlier| earlier.timeout == target.timeout) {
+            if pipe.process.ended().is_none() {
                 return Ok(pipe);
-            } else {
-                // A program learns its timeout only at its start, so another timeout needs another process.
-                pipe.process.explain_end();
             }
+            self.report(&pipe.process, &PipeError::AlreadyEnded);
         }
 
         // The state is read under the lock that `set_state` holds, so a client that was just killed stays dead until
@@ -276,6 +271,13 @@ impl Connect for ClientSlot {
                 transcript::extend(opened.exchanges);
                 Err(error)
             }
+        }
+    }
+
+    /// A program learns its timeout only at its start, so its process has to go.
+    fn disconnect(&self) {
+        if let Some(pipe) = lock(&self.0.pipe).take() {
+            pipe.process.explain_end();
         }
     }
 

@@ -105,19 +105,20 @@ pub(crate) struct Completion {
     pub(crate) exchanges: Vec<Exchange>,
 }
 
-/// An operation that a worker has to perform.
+/// What a free worker has to do.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Assignment {
-    pub(crate) worker: Worker,
-    pub(crate) invocation: Invocation,
-    /// Set if the worker has to begin with a new client, which waits so long for its answers.
-    pub(crate) new_timeout: Option<Duration>,
+pub(crate) enum Order {
+    Perform(Invocation),
+    /// Drop its client. Those after it wait so long for their answers.
+    Reconnect {
+        timeout: Duration,
+    },
 }
 
-/// New operations for workers, and the latest time to ask again.
+/// New orders for workers, and the latest time to ask again.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Dispatch {
-    pub(crate) calls: Vec<Assignment>,
+    pub(crate) orders: Vec<(Worker, Order)>,
     pub(crate) wake: Duration,
 }
 
@@ -304,17 +305,17 @@ impl<H: HistoryWriter> RunnerCore<H> {
     /// Asks the generator for each free worker until none gets an operation. The invocations are written before this
     /// returns, and so before they are sent.
     pub(crate) fn dispatch(&mut self, generator: &mut dyn Generator<Invocation>, end: Duration) -> Result<Dispatch> {
-        let mut calls = Vec::new();
+        let mut orders = self.extend_timeouts();
 
         // Nothing has happened since the last round, so the generator's answers still hold.
         if let Some(wake) = self.idle_until.filter(|wake| self.history.now() < *wake) {
-            return Ok(Dispatch { calls, wake });
+            return Ok(Dispatch { orders, wake });
         }
 
         loop {
             let mut wake = end;
             let mut has_freed_node = false;
-            let before = calls.len();
+            let before = orders.len();
             let (last, first) = self.free.split_at(self.free.partition_point(|i| *i < self.turn));
 
             for i in [first, last].concat() {
@@ -335,7 +336,8 @@ impl<H: HistoryWriter> RunnerCore<H> {
 
                 match generator.next(now, Worker(i)) {
                     Next::Op(invocation) => {
-                        calls.push(self.invoke(i, invocation, generator)?);
+                        self.invoke(i, &invocation, generator)?;
+                        orders.push((Worker(i), Order::Perform(invocation)));
                         continue;
                     }
                     Next::At(time) => wake = wake.min(time.max(now + STEP)),
@@ -347,13 +349,13 @@ impl<H: HistoryWriter> RunnerCore<H> {
 
             // An invocation updates the generator, which may then have an operation for a worker that it has just
             // passed over. So only a round without any operation is the last.
-            if calls.len() == before && !has_freed_node {
+            if orders.len() == before && !has_freed_node {
                 if self.has_probe_ended() {
                     wake = self.history.now();
                 }
 
                 self.idle_until = Some(wake);
-                return Ok(Dispatch { calls, wake });
+                return Ok(Dispatch { orders, wake });
             }
 
             // The next round begins with another worker, so that a scarce operation does not always go to the first. A
@@ -363,12 +365,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
     }
 
     /// Records an invocation, and marks its worker as busy.
-    fn invoke(
-        &mut self,
-        i: usize,
-        invocation: Invocation,
-        generator: &mut dyn Generator<Invocation>,
-    ) -> Result<Assignment> {
+    fn invoke(&mut self, i: usize, invocation: &Invocation, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         let slot = &mut self.slots[i];
         let event = self.history.append(NewEvent {
             process: Process::Client(slot.process),
@@ -392,18 +389,12 @@ impl<H: HistoryWriter> RunnerCore<H> {
         assert!(slot.current.is_none(), "a worker performs one operation at a time");
         slot.current = Some((invocation.clone(), time));
 
-        // An error that has come promptly does not go away by waiting longer, so that worker keeps its connection.
-        let mut new_timeout = None;
         if let Some(probe) = &mut self.probe {
             probe.record_call(Worker(i), slot.place);
-            if slot.last_error == Some(ErrorKind::Timeout) && slot.timeout != probe.patience() {
-                slot.timeout = probe.patience();
-                new_timeout = Some(slot.timeout);
-            }
         }
 
         self.enter(i, WorkerState::Busy);
-        Ok(Assignment { worker: Worker(i), invocation, new_timeout })
+        Ok(())
     }
 
     /// Changes the state of a worker, and keeps `busy` and `free` consistent with it.

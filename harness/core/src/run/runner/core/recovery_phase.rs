@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use grudge_workloads::generator::{Generator, Next, Worker};
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{ErrorKind, Invocation};
 
-use super::{HistoryWriter, RunnerCore, WorkerState};
+use super::{HistoryWriter, Order, RunnerCore, WorkerState};
 use crate::run::runner::recovery::{Ending, Probe, Recovery, RecoveryClock, UnrecoveredWorker};
 
 impl<H: HistoryWriter> RunnerCore<H> {
@@ -56,6 +56,24 @@ impl<H: HistoryWriter> RunnerCore<H> {
         self.idle_until = None;
         self.probe = Some(probe);
         true
+    }
+
+    /// Gives the long timeout of a probe to each worker whose last call has timed out. They all drop their clients at once,
+    /// since a server may be waiting on one of those connections.
+    ///
+    /// An error that has come promptly does not go away by waiting longer, so the other workers keep theirs.
+    pub(super) fn extend_timeouts(&mut self) -> Vec<(Worker, Order)> {
+        let Some(timeout) = self.probe.as_ref().map(Probe::patience) else { return Vec::new() };
+
+        let mut orders = Vec::new();
+        for &i in &self.free {
+            let slot = &mut self.slots[i];
+            if slot.last_error == Some(ErrorKind::Timeout) && slot.timeout != timeout {
+                slot.timeout = timeout;
+                orders.push((Worker(i), Order::Reconnect { timeout }));
+            }
+        }
+        orders
     }
 
     /// Returns true if there is a probe, and no call of it is pending or left.

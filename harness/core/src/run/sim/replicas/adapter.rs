@@ -15,6 +15,7 @@ use grudge_testbed::console::simulated::contain;
 use grudge_testbed::fault::Standing;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, WrongClocks};
 use grudge_testbed::spec::{self, TestSpec};
+use grudge_workloads::generator::Worker;
 use grudge_workloads::workload::Workload;
 
 use super::clients::TimeLimits;
@@ -22,7 +23,7 @@ use super::faults::{self, id, index};
 use super::protocol::{Administrator, SimReplica, SimWorkload};
 use super::replica_check::replicas;
 use super::workers::{Workers, disconnect};
-use crate::run::runner::core::{Assignment, Completion};
+use crate::run::runner::core::{Completion, Order};
 use crate::run::sim::world::{Inspection, Membership, World};
 
 /// One run in so many ends with an idle cluster. That takes seconds, and depends little on what came before.
@@ -162,8 +163,11 @@ impl<P: SimReplica> World for ReplicaWorld<P> {
         self.simulator.await_messages(self.recorder.awaited.clone());
     }
 
-    fn invoke(&mut self, call: Assignment) {
-        self.workers.start(&mut self.simulator, call);
+    fn order(&mut self, worker: Worker, order: Order) {
+        match order {
+            Order::Perform(invocation) => self.workers.start(&mut self.simulator, worker, invocation),
+            Order::Reconnect { timeout } => self.workers.reconnect(&mut self.simulator, worker, timeout),
+        }
     }
 
     fn serve_clients(&mut self) {

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::sync::Arc;
+use std::time::Duration;
 
 use grudge_nodes::replica::{ClientId, NodeId, Time};
 use grudge_nodes::runtime::sim::{self, Arrival, World};
 use grudge_workloads::generator::Worker;
-use grudge_workloads::operation::Outcome;
+use grudge_workloads::operation::{Invocation, Outcome};
 
 use super::client_io::{ClientAction, ClientNodes, ConnectionId, Received, SimClient};
 use super::clients::TimeLimits;
 use super::protocol::{SimReplica, SimWorkload};
-use crate::run::runner::core::{Assignment, Completion};
+use crate::run::runner::core::Completion;
 
 /// All workers.
 pub(super) struct Workers<P: SimReplica> {
@@ -71,13 +72,7 @@ impl<P: SimReplica> Workers<P> {
     }
 
     /// Starts an operation.
-    pub(super) fn start(&mut self, world: &mut World<P>, call: Assignment) {
-        let Assignment { worker, invocation, new_timeout } = call;
-        if let Some(timeout) = new_timeout {
-            self.drop_client(world, worker.0);
-            self.workers[worker.0].limits.operation = timeout;
-        }
-
+    pub(super) fn start(&mut self, world: &mut World<P>, worker: Worker, invocation: Invocation) {
         let workload = self.workload;
         let state = &mut self.workers[worker.0];
         let limits = state.limits;
@@ -88,6 +83,13 @@ impl<P: SimReplica> Workers<P> {
         state.calling = true;
         client.start(world.now(), invocation);
         self.settle(world, worker.0);
+    }
+
+    /// Drops the client of a free worker, and gives those after it another timeout.
+    pub(super) fn reconnect(&mut self, world: &mut World<P>, worker: Worker, timeout: Duration) {
+        self.workers[worker.0].limits.operation = timeout;
+        self.drop_client(world, worker.0);
+        self.update_wake(worker.0);
     }
 
     /// Passes an arrival on a connection to its client.
@@ -192,7 +194,11 @@ impl<P: SimReplica> Workers<P> {
             self.drop_client(world, worker);
         }
 
-        // `self.wake` must stay the minimum. All workers are searched only if the earliest one has moved later.
+        self.update_wake(worker);
+    }
+
+    /// Keeps `self.wake` the minimum. All workers are searched only if the earliest one has moved later.
+    fn update_wake(&mut self, worker: usize) {
         let state = &mut self.workers[worker];
         let before = replace(&mut state.wake, state.client.as_ref().map_or(Time::MAX, SimClient::wake));
         if state.wake <= self.wake {

@@ -11,7 +11,7 @@ use grudge_workloads::operation::Outcome;
 use serde_json::Value;
 
 use super::*;
-use crate::run::runner::core::{Assignment, Completion};
+use crate::run::runner::core::{Completion, Order};
 use crate::run::runner::fake_register::{FakeRegister, RegisterBehaviour};
 use crate::run::sim::tests::spec;
 
@@ -55,8 +55,10 @@ impl World for RegisterWorld {
 
     fn watch(&mut self, _: &[&Observation]) {}
 
-    fn invoke(&mut self, Assignment { worker, invocation, .. }: Assignment) {
-        self.calls.push((self.now + LATENCY, worker, invocation));
+    fn order(&mut self, worker: Worker, order: Order) {
+        if let Order::Perform(invocation) = order {
+            self.calls.push((self.now + LATENCY, worker, invocation));
+        }
     }
 
     fn serve_clients(&mut self) {
