@@ -28,4 +28,10 @@ impl<K: Eq + Hash> LostAnswers<K> {
         *gaps += 1;
         self.counts.get(&operation.session()).is_some_and(|count| *gaps <= *count)
     }
+
+    /// Returns true if a client has a lost answer that has not explained a gap for this key yet.
+    pub(crate) fn has_unused(&self, session: Process, key: K) -> bool {
+        let gaps = self.gaps.get(&(session, key)).copied().unwrap_or(0);
+        self.counts.get(&session).is_some_and(|count| gaps < *count)
+    }
 }

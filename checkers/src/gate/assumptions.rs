@@ -31,6 +31,8 @@ pub struct Assumptions {
     pub is_jepsen: bool,
     /// The time for which polls must bring nothing new before a log has ended; none for that of the checker `kafka`.
     pub quiet_time: Option<Duration>,
+    /// True if a consumer polls a newly assigned log from its beginning, and not from a committed offset.
+    pub polls_from_beginning: bool,
     /// The first value of each key, where it is known. Reads of it are taken for reads of [`Assumptions::initial`].
     pub(crate) first_values: FxHashMap<String, Value>,
     /// True if the rules came as [`Parameters`]. Those define the model, so a read that they allow counts as checked.

@@ -54,15 +54,36 @@ fn a_missing_offset_is_taken_from_another_operation() {
 }
 
 #[test]
-fn an_aborted_poll_may_be_repeated_but_may_not_skip() {
+fn an_aborted_poll_has_to_be_repeated() {
     let aborted = "2 txn [[:poll]] -> fail [[:poll {:k [[0 7]]}]]";
-    for (next, expected) in [("0 7", "valid"), ("1 8", "valid"), ("2 9", "invalid: poll-skip")] {
+    for (next, expected) in [("0 7", "valid"), ("1 8", "invalid: poll-skip"), ("2 9", "invalid: poll-skip")] {
         assert_verdict(
             "kafka",
             &[SEND, POLL, aborted, &format!("2 txn [[:poll]] -> fail [[:poll {{:k [[{next}]]}}]]")],
             expected,
         );
     }
+}
+
+#[test]
+fn a_message_that_a_timeout_may_have_consumed_is_lost_only_if_another_consumer_skips_it() {
+    let first = "1 poll [[:poll]] -> ok [[:poll {:k [[0 7]]}]]";
+    let timeout = "1 poll [[:poll]] -> info [[:poll]]";
+    let last = "1 poll [[:poll]] -> ok [[:poll {:k [[2 9]]}]]";
+    let other = "2 poll [[:poll]] -> ok [[:poll {:k [[0 7] [2 9]]}]]";
+
+    assert_verdict("kafka", &[SEND, first, timeout, last], "unknown");
+    assert_verdict("kafka", &[SEND, first, timeout, last, other], "invalid: lost-write");
+    assert_verdict("kafka", &[SEND, last, timeout], "invalid: lost-write");
+}
+
+#[test]
+fn the_polls_of_another_key_do_not_show_that_a_log_has_ended() {
+    let before = [SEND, "1 assign [:k] -> ok [:k]", "2 assign [:other] -> ok [:other]"];
+    let [own, other] = ["1 poll [[:poll]] -> ok [[:poll {}]]", "2 poll [[:poll]] -> ok [[:poll {}]]"];
+
+    assert_verdict("kafka", &[&before[..], &[own], &[other; 12]].concat(), "unknown");
+    assert_verdict("kafka", &[&before[..], &[other], &[own; 12]].concat(), "invalid: unseen");
 }
 
 #[test]

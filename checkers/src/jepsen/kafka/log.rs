@@ -25,15 +25,23 @@ pub(super) struct Batch<'h> {
     pub(super) polled: Vec<Vec<Message<'h>>>,
     /// True if one of its steps is a poll, even one that returned nothing.
     pub(super) has_poll: bool,
-    /// The number of its polls that have no result.
-    pub(super) unanswered_polls: usize,
+    /// The number of its polls that follow the last one with a message. If the outcome is unknown, their answers may have
+    /// been lost: clients record that as no result, or as an empty one.
+    pub(super) last_empty_polls: usize,
+    /// The partitions that its process polls from now on, if it changes them.
+    pub(super) assigned: Option<FxHashSet<String>>,
 }
 
 /// Operations that sent and first polled a message.
 #[derive(Default)]
 pub(super) struct Delivery<'h> {
     pub(super) sent: Option<Operation<'h>>,
+    /// Only a successful poll counts.
     pub(super) polled: Option<Operation<'h>>,
+    /// True if a transaction of unknown outcome has polled it.
+    pub(super) may_be_polled: bool,
+    /// True if its send is known to have happened.
+    pub(super) is_committed: bool,
 }
 
 /// All logs. A partition contains the messages that were polled, and those of transactions that happened, by offset.
@@ -65,7 +73,9 @@ impl<'h> Logs<'h> {
                 }
                 f @ ("assign" | "subscribe") => {
                     logs.subscribed |= f == "subscribe";
-                    logs.batches.push(Batch::empty(*operation));
+                    let keys = operation.invoke.value.as_array().into_iter().flatten();
+                    let assigned = Some(keys.map(key_text).collect());
+                    logs.batches.push(Batch { assigned, ..Batch::empty(*operation) });
                 }
                 "crash" | "debug-topic-partitions" => {}
                 _ => return Err(unexpected(operation, "`send`, `poll`, `txn`, `assign` or `subscribe`")),
@@ -94,12 +104,12 @@ impl<'h> Logs<'h> {
 
     /// Gives each message without an offset the one that it has in another successful operation.
     fn complete_offsets(&mut self) {
-        let succeeded = self.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok);
-        let messages = succeeded.flat_map(|batch| batch.sent.iter().chain(batch.polled.iter().flatten()));
-        if messages.clone().all(|message| message.offset.is_some()) {
+        let possible = self.batches.iter().filter(|batch| batch.operation.outcome() != Outcome::Fail);
+        if possible.clone().flat_map(Batch::messages).all(|message| message.offset.is_some()) {
             return;
         }
 
+        let messages = possible.filter(|batch| batch.operation.outcome() == Outcome::Ok).flat_map(Batch::messages);
         let offsets: FxHashMap<_, _> = messages.filter_map(|message| Some((message.name(), message.offset?))).collect();
         for Batch { sent, polled, .. } in &mut self.batches {
             for message in sent.iter_mut().chain(polled.iter_mut().flatten()) {
@@ -132,7 +142,20 @@ impl<'h> Logs<'h> {
             };
 
             for message in batch.sent.iter().filter(|_| happened) {
+                self.deliveries.entry(message.name()).or_default().is_committed = true;
                 self.put(message, batch.operation);
+            }
+        }
+
+        // A poll returns only what is in the log, even if its transaction is aborted later. Whether it may see a send
+        // that is aborted, too, is left open, as in Jepsen.
+        for batch in batches.iter().filter(|batch| batch.operation.outcome() != Outcome::Ok) {
+            for message in batch.polled.iter().flatten() {
+                let Some(delivery) = self.deliveries.get_mut(&message.name()) else { continue };
+                delivery.may_be_polled |= batch.operation.outcome() == Outcome::Info;
+                if delivery.sent.is_some_and(|sent| sent.outcome() != Outcome::Fail) {
+                    self.put(message, batch.operation);
+                }
             }
         }
 
@@ -158,6 +181,12 @@ impl<'h> Logs<'h> {
                 shown: vec![*first, by],
             });
         }
+    }
+
+    /// Returns true if a message is at its offset in its log.
+    pub(super) fn contains(&self, message: &Message<'h>) -> bool {
+        let there = self.logs.get(&message.key).zip(message.offset).and_then(|(log, offset)| log.get(&offset));
+        there.is_some_and(|(value, _)| *value == message.value)
     }
 
     /// Returns the number of polled messages.
@@ -213,13 +242,11 @@ impl<'h> Logs<'h> {
 
 impl<'h> Batch<'h> {
     fn empty(operation: Operation<'h>) -> Batch<'h> {
-        Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false, unanswered_polls: 0 }
+        Batch { operation, sent: Vec::new(), polled: Vec::new(), has_poll: false, last_empty_polls: 0, assigned: None }
     }
 
-    /// Returns the partitions that its process polls from now on, if it changes them.
-    pub(super) fn assigned(&self) -> Option<FxHashSet<String>> {
-        let keys = self.operation.invoke.value.as_array().into_iter().flatten();
-        matches!(self.operation.f(), "assign" | "subscribe").then(|| keys.map(key_text).collect())
+    fn messages(&self) -> impl Iterator<Item = &Message<'h>> {
+        self.sent.iter().chain(self.polled.iter().flatten())
     }
 
     fn new(operation: Operation<'h>) -> Result<Batch<'h>, String> {
@@ -227,7 +254,11 @@ impl<'h> Batch<'h> {
         let event = operation.completion.filter(|it| it.value.is_array()).unwrap_or(operation.invoke);
         let mut batch = Batch::empty(operation);
         let wrong = || malformed(&operation, "steps such as `[\"send\", key, message]` or `[\"poll\"]`", &event.value);
-        for step in event.value.as_array().ok_or_else(wrong)? {
+        let steps = event.value.as_array().ok_or_else(wrong)?;
+
+        // An operation that was cut short may list only the steps that it had finished.
+        let asked = operation.invoke.value.as_array().filter(|_| operation.outcome() != Outcome::Ok);
+        for step in steps.iter().chain(asked.into_iter().flatten().skip(steps.len())) {
             batch.has_poll |= step[0] == "poll";
             match step.as_array().map(Vec::as_slice) {
                 Some([Value::String(f), key, value]) if f == "send" => {
@@ -238,9 +269,12 @@ impl<'h> Batch<'h> {
                     }));
                 }
                 Some([Value::String(f)] | [Value::String(f), Value::Null]) if f == "poll" => {
-                    batch.unanswered_polls += 1
+                    batch.last_empty_polls += 1;
                 }
                 Some([Value::String(f), Value::Object(found)]) if f == "poll" => {
+                    let is_empty = found.values().all(|messages| messages.as_array().is_some_and(Vec::is_empty));
+                    batch.last_empty_polls = if is_empty { batch.last_empty_polls + 1 } else { 0 };
+
                     for (key, messages) in found {
                         let messages = messages.as_array().ok_or_else(wrong)?.iter();
                         let messages: Option<_> =

@@ -14,7 +14,8 @@
 //! - *lost-write*: a message was sent and never polled, though a later one was;
 //! - *precommitted-read*: a transaction polled a message that it had sent itself;
 //! - *poll-skip*, *nonmonotonic-poll*: the next message that a process polled is not the next one of the log;
-//! - *nonmonotonic-send*: a message has a smaller offset than one that was acknowledged before it was sent;
+//! - *nonmonotonic-send*: a message has a smaller offset than one that was acknowledged before it was sent, or
+//!   that the same operation had sent before;
 //! - *unseen*: an acknowledged message was never polled, though a consumer polled until nothing came, and
 //!   [messages had ceased](quiet) to arrive.
 //!
@@ -22,16 +23,20 @@
 //! any time, and within an operation only if it has no `rebalance-log`. Transactions may interleave, and cycles of them
 //! are not looked for. The check takes O(n log n).
 //!
-//! What an aborted transaction has polled is checked too, and may be polled again.
+//! What an aborted transaction has polled is checked too, and has to be polled again. [`consumers`] says what a poll of
+//! unknown outcome may have done.
 
-mod beginnings;
+mod consumers;
 mod log;
+mod missing;
 mod order;
+mod partitions;
+mod position;
 mod quiet;
-mod unseen;
 
 use std::time::Duration;
 
+use self::consumers::Consumers;
 use self::log::Logs;
 use super::WorkloadResult;
 use crate::gate::{Assumptions, ObjectKind, OrderUse, Profile};
@@ -62,11 +67,12 @@ pub(super) fn judge<'h>(
     rules: LogRules,
 ) -> Result<WorkloadResult<'h>, String> {
     let logs = Logs::new(operations)?;
+    let consumers = Consumers::follow(&logs, rules, assumptions);
     let violation = logs
         .misplaced()
-        .or_else(|| order::lost(&logs))
+        .or_else(|| missing::lost(&consumers))
         .or_else(|| order::precommitted(&logs))
-        .or_else(|| order::polls(&logs, rules, !assumptions.is_jepsen))
+        .or_else(|| consumers.out_of_order.clone())
         .or_else(|| order::sends(&logs, rules != LogRules::Jepsen));
 
     let result = WorkloadResult { checked: logs.polled(), violation, undecided: None };
@@ -75,8 +81,8 @@ pub(super) fn judge<'h>(
         _ => WorkloadResult {
             violation: result
                 .violation
-                .or_else(|| unseen::violation(&logs, assumptions.quiet_time.unwrap_or(quiet::USUAL_TIME))),
-            undecided: unseen::doubt(&logs),
+                .or_else(|| missing::unseen(&logs, &consumers, assumptions.quiet_time.unwrap_or(quiet::USUAL_TIME))),
+            undecided: missing::doubt(&logs, &consumers),
             ..result
         },
     })

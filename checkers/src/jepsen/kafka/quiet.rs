@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use super::log::{Batch, Logs};
-use crate::history::{Outcome, Process};
+use crate::history::{Operation, Outcome, Process};
 
 /// The time for which polls must bring nothing new, unless a test says otherwise. A new consumer of Kafka waits three
 /// seconds for its partitions.
@@ -40,37 +40,59 @@ impl<'l> Progress<'l> {
     }
 }
 
-/// Returns true if successful polls have gone on for this time after the last news.
+/// The last operation that was news.
+#[derive(Default)]
+pub(super) struct LastNews {
+    /// The position of its call.
+    call: Option<usize>,
+    /// The time at which all news had arrived.
+    time: u64,
+}
+
+impl LastNews {
+    pub(super) fn of(logs: &Logs<'_>) -> LastNews {
+        let mut consumers: FxHashMap<Process, Progress<'_>> = FxHashMap::default();
+        let mut news = LastNews::default();
+
+        for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
+            let operation = batch.operation;
+            let consumer = consumers.entry(operation.session()).or_default();
+            if let Some(keys) = &batch.assigned {
+                consumer.highest.retain(|key, _| keys.contains(*key));
+                consumer.has_polled = false;
+            }
+
+            let is_first_poll = batch.has_poll && !consumer.has_polled;
+            consumer.has_polled |= batch.has_poll;
+
+            if consumer.advance(batch) || is_first_poll || !batch.sent.is_empty() {
+                news.call = Some(operation.call);
+                news.time = news.time.max(operation.completion.map_or(0, |end| end.time));
+            }
+        }
+        news
+    }
+
+    pub(super) fn precedes(&self, poll: &Operation<'_>) -> bool {
+        self.call < Some(poll.call)
+    }
+
+    /// Returns true if a poll began this time after the news. `quiet_polls` is the number of polls since the news.
+    pub(super) fn is_long_before(&self, poll: &Operation<'_>, quiet_polls: usize, time: Duration) -> bool {
+        // An event without a time has the time 0.
+        match poll.invoke.time {
+            0 => self.precedes(poll) && quiet_polls >= MIN_QUIET_POLLS,
+            began => Duration::from_nanos(began.saturating_sub(self.time)) >= time,
+        }
+    }
+}
+
+/// Returns true if successful polls of any partitions have gone on for this time after the last news.
 pub(super) fn have_messages_ceased(logs: &Logs<'_>, time: Duration) -> bool {
-    let mut consumers: FxHashMap<Process, Progress<'_>> = FxHashMap::default();
-    let mut last_news = 0;
-    let mut last_poll = 0;
-    let mut quiet_polls = 0;
+    let news = LastNews::of(logs);
+    let polls = logs.batches.iter().filter(|batch| batch.has_poll).map(|batch| &batch.operation);
+    let mut polls = polls.filter(|poll| poll.outcome() == Outcome::Ok);
 
-    for batch in logs.batches.iter().filter(|batch| batch.operation.outcome() == Outcome::Ok) {
-        let operation = batch.operation;
-        let consumer = consumers.entry(operation.session()).or_default();
-        if let Some(keys) = batch.assigned() {
-            consumer.highest.retain(|key, _| keys.contains(*key));
-            consumer.has_polled = false;
-        }
-
-        let is_first_poll = batch.has_poll && !consumer.has_polled;
-        if batch.has_poll {
-            consumer.has_polled = true;
-            last_poll = operation.invoke.time;
-            quiet_polls += 1;
-        }
-
-        if consumer.advance(batch) || is_first_poll || !batch.sent.is_empty() {
-            last_news = last_news.max(operation.completion.map_or(0, |end| end.time));
-            quiet_polls = 0;
-        }
-    }
-
-    // An event without a time has the time 0.
-    if last_poll == 0 {
-        return quiet_polls >= MIN_QUIET_POLLS;
-    }
-    Duration::from_nanos(last_poll.saturating_sub(last_news)) >= time
+    let quiet_polls = polls.clone().filter(|poll| news.precedes(poll)).count();
+    polls.next_back().is_some_and(|last| news.is_long_before(last, quiet_polls, time))
 }

@@ -5,6 +5,7 @@ mod containers;
 mod counter;
 mod fenced;
 mod jepsen;
+mod kafka;
 mod kv;
 mod lock;
 mod mutex;

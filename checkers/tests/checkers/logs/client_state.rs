@@ -76,8 +76,13 @@ fn a_lost_answer_explains_a_consumer_that_skips() {
 }
 
 #[test]
+fn a_timeout_that_is_recorded_with_an_empty_answer_explains_a_gap() {
+    assert_eq!(going_on_with(&json!(["poll", {}]), &[2, 3]), ["invalid", "valid"]);
+}
+
+#[test]
 fn a_poll_that_was_answered_before_a_timeout_explains_no_gap() {
-    assert_eq!(going_on_with(&json!(["poll", {}]), &[2, 3]), ["invalid", "invalid"]);
+    assert_eq!(going_on_with(&poll(&[1])[0], &[3]), ["invalid", "invalid"]);
 }
 
 #[test]

@@ -158,6 +158,7 @@ pub(super) fn check(time: Duration) -> Check {
 pub(super) fn check_of_logs(time: Duration) -> Check {
     let mut check = Check::named("kafka");
     check.assumptions_mut().quiet_time = Some(quiet_time(time));
+    check.assumptions_mut().polls_from_beginning = true;
     check
 }
 
