@@ -4,8 +4,11 @@
 //! recognise their known defects by fingerprints that are made of it. Neither change the name of an anomaly, nor give
 //! one to a violation that was released without: such a violation gets a detail instead.
 
+mod read_anomaly;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::read_anomaly::ReadAnomaly;
 use crate::history::{History, Kind};
 use crate::paired::PairedHistory;
 use crate::verdict::{Verdict, Witness};
@@ -198,6 +201,19 @@ mod tests {
         let detail = |found| diagnose("counter", &[["add", "1", "1"], ["read", "null", found]]).detail;
         assert_eq!(detail("0").as_deref(), Some("missing update"));
         assert_eq!(detail("2").as_deref(), Some("extra update"));
+    }
+
+    #[test]
+    fn an_element_that_was_read_but_never_acknowledged_is_no_lost_write() {
+        let detail = |additions: &str| {
+            let reads = "1,invoke,read,\n1,ok,read,\"[1,2]\"\n1,invoke,read,\n1,ok,read,[]\n";
+            let (history, _) = csv::read(format!("process,type,f,value\n{additions}{reads}").as_bytes());
+            let checker: Checker = "set".parse().expect("there is such a checker");
+            checker.diagnose(&PairedHistory::new(&history).expect("it pairs"), &Limits::default()).detail
+        };
+
+        assert_eq!(detail("2,invoke,add,1\n3,invoke,add,2\n").as_deref(), Some(ReadAnomaly::Undone.name()));
+        assert_eq!(detail("2,invoke,add,1\n3,invoke,add,2\n3,ok,add,2\n"), None);
     }
 
     #[test]

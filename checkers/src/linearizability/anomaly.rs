@@ -3,6 +3,7 @@
 use rustc_hash::FxHashSet;
 use serde_json::Value;
 
+use crate::diagnosis::ReadAnomaly;
 use crate::history::{Event, History, Operation, Outcome, Pairing, Tape};
 use crate::verdict::Witness;
 
@@ -18,10 +19,10 @@ pub fn anomaly_name(model: &str, initial: &Value, witness: &Witness, tape: &dyn 
     let calls = KeyCalls { tape, key: witness.events.first()?.key.as_deref() };
 
     match model {
-        "mutex" => (shown.iter().filter(|call| call.end.f == "acquire").count() > 1).then_some("two holders"),
+        "mutex" => of_mutex(&shown),
         "fenced-mutex" => of_fenced_mutex(&shown),
         "queue" => of_queue(&shown, &calls),
-        _ if model.ends_with("register") => of_register(&shown, initial, &calls),
+        _ if model.ends_with("register") => of_register(&shown, initial, &calls).map(ReadAnomaly::name),
         _ => None,
     }
 }
@@ -50,6 +51,12 @@ impl KeyCalls<'_> {
     }
 }
 
+/// A release of a lock that is free has no name, however many acquisitions came before it.
+fn of_mutex(shown: &[Success<'_>]) -> Option<&'static str> {
+    let last = shown.iter().max_by_key(|call| call.end.index)?;
+    (last.end.f == "acquire").then_some("two holders")
+}
+
 fn of_fenced_mutex(shown: &[Success<'_>]) -> Option<&'static str> {
     let last = shown.iter().max_by_key(|call| call.start)?;
     let token = last.end.value.as_i64()?;
@@ -61,21 +68,29 @@ fn of_fenced_mutex(shown: &[Success<'_>]) -> Option<&'static str> {
     }
 }
 
-/// Names the anomaly of the last dequeue that is `shown`.
+/// Names the anomaly of the dequeues that are `shown`.
 fn of_queue(shown: &[Success<'_>], calls: &KeyCalls<'_>) -> Option<&'static str> {
     let dequeues = shown.iter().filter(|call| call.end.f == "dequeue");
-    let element = &dequeues.clone().max_by_key(|call| call.start)?.end.value;
-    let taken = dequeues.filter(|call| call.end.value == *element).count();
 
+    // A later dequeue is shown only as the proof that the element was still there.
+    if dequeues.clone().any(|call| call.end.value.is_null()) {
+        return Some("missed element");
+    }
+
+    let element = &dequeues.clone().max_by_key(|call| call.start)?.end.value;
+    let takers = dequeues.filter(|call| call.end.value == *element);
+    let last_end = takers.clone().map(|call| call.end.index).max()?;
+
+    // An enqueue that began afterwards is not where the element came from.
     let mut added = 0;
     calls.for_each(|call| {
-        added += usize::from(call.f() == "enqueue" && call.invoke.value == *element && call.outcome() != Outcome::Fail);
+        let adds = call.f() == "enqueue" && call.invoke.value == *element && call.outcome() != Outcome::Fail;
+        added += usize::from(adds && call.invoke.index < last_end);
     });
 
     Some(match added {
-        _ if element.is_null() => "missed element",
         0 => "phantom element",
-        _ if taken > added => "duplicate element",
+        _ if takers.count() > added => "duplicate element",
         _ => "element out of turn",
     })
 }
@@ -111,7 +126,7 @@ fn written(event: &Event) -> Option<&Value> {
 }
 
 /// Names the anomaly among the `shown` operations of a register.
-fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> Option<&'static str> {
+fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> Option<ReadAnomaly> {
     // A value that is written only afterwards is wrong, whatever the later operations have seen.
     let is_early = |call: &&Success<'_>| {
         let mut sources = shown.iter().filter(|source| written(source.end) == call.seen());
@@ -122,8 +137,10 @@ fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> 
     let old = wrong.seen()?;
 
     // The operation which shows that the register had a newer value.
-    let mut earlier = shown.iter().filter(|call| call.end.index < wrong.start);
-    let mut fate = earlier.find_map(|newer| Fate::of(newer, wrong));
+    let earlier = shown.iter().filter(|call| call.end.index < wrong.start);
+    let with_old = earlier.clone().filter(|call| written(call.end).or(call.seen()) == Some(old));
+    let old_since = with_old.map(|call| call.end.index).max();
+    let mut fate = earlier.clone().find_map(|newer| Fate::of(newer, wrong, old_since));
 
     let mut has_source = old.is_null() || old == initial;
     let mut has_failed_source = false;
@@ -138,20 +155,24 @@ fn of_register(shown: &[Success<'_>], initial: &Value, calls: &KeyCalls<'_>) -> 
     });
 
     if !has_source {
-        return Some(if has_failed_source { "read of a failed write" } else { "phantom value" });
+        return Some(if has_failed_source { ReadAnomaly::FailedWrite } else { ReadAnomaly::Phantom });
     }
 
     let Some(fate) = fate else {
         let replacing = shown.iter().filter(|call| call.end.f == "cas" && call.seen() == Some(old));
-        return (replacing.count() > 1).then_some("lost write");
+        return (replacing.count() > 1).then_some(ReadAnomaly::Lost);
     };
-    Some(if fate.is_lost() { "lost write" } else { "stale read" })
+    Some(fate.anomaly())
 }
 
 /// What became of the value that `newer` has shown, once `wrong` had seen an older one.
 struct Fate<'a, 'h> {
     newer: &'a Success<'h>,
     wrong: &'a Success<'h>,
+    /// The index from which the counterexample shows the older value in place; none for the initial value.
+    old_since: Option<u64>,
+    /// Set if the system has acknowledged that value, or another that replaced the older one.
+    is_acknowledged: bool,
     /// That value, and those that were written between the two operations.
     newer_values: FxHashSet<Value>,
     /// Set if one of them was seen again after `wrong`.
@@ -164,10 +185,20 @@ struct Fate<'a, 'h> {
 
 impl<'a, 'h> Fate<'a, 'h> {
     /// Returns `None` unless `newer` has written or seen another value than `wrong`.
-    fn of(newer: &'a Success<'h>, wrong: &'a Success<'h>) -> Option<Fate<'a, 'h>> {
+    fn of(newer: &'a Success<'h>, wrong: &'a Success<'h>, old_since: Option<u64>) -> Option<Fate<'a, 'h>> {
         let value = written(newer.end).or(newer.seen()).filter(|value| Some(*value) != wrong.seen())?;
         let newer_values = FxHashSet::from_iter([value.clone()]);
-        Some(Fate { newer, wrong, newer_values, has_returned: false, is_undone: false, outdated: 0 })
+        let is_acknowledged = written(newer.end).is_some();
+        Some(Fate {
+            newer,
+            wrong,
+            old_since,
+            is_acknowledged,
+            newer_values,
+            has_returned: false,
+            is_undone: false,
+            outdated: 0,
+        })
     }
 
     /// Takes the operation that has completed next.
@@ -175,6 +206,12 @@ impl<'a, 'h> Fate<'a, 'h> {
         let Fate { newer, wrong, .. } = *self;
         if call.end.index > newer.end.index && call.end.index < wrong.start {
             self.newer_values.extend(written(call.end).cloned());
+        }
+
+        if let Some(value) = written(call.end).filter(|value| Some(*value) != wrong.seen()) {
+            let is_between = Some(call.start) > self.old_since && call.end.index < wrong.start;
+            let is_in_time = call.start < newer.end.index && Some(call.end.index) > self.old_since;
+            self.is_acknowledged |= is_between || (is_in_time && Some(value) == newer.seen());
         }
 
         let sees_newer = call.seen().is_some_and(|seen| self.newer_values.contains(seen));
@@ -187,9 +224,14 @@ impl<'a, 'h> Fate<'a, 'h> {
         }
     }
 
-    /// Returns true if the value was gone for good. A node that only lags behind has not lost it.
-    fn is_lost(&self) -> bool {
-        self.is_undone && !self.has_returned
+    /// A node that only lags behind has not lost the value, and a write that was never acknowledged may be lost. It
+    /// must not have been shown, though.
+    fn anomaly(&self) -> ReadAnomaly {
+        match (self.is_undone && !self.has_returned, self.is_acknowledged) {
+            (false, _) => ReadAnomaly::Stale,
+            (true, true) => ReadAnomaly::Lost,
+            (true, false) => ReadAnomaly::Undone,
+        }
     }
 }
 
@@ -213,6 +255,10 @@ mod tests {
             file += &format!("0,invoke,{f},\"{argument}\",{node}\n0,ok,{f},\"{value}\",{node}\n");
         }
 
+        anomaly_of_file(model, &file)
+    }
+
+    fn anomaly_of_file(model: Named, file: &str) -> Option<String> {
         let (history, _) = csv::read(file.as_bytes());
         let Verdict::Invalid { witness } = model.check(&history, &Limits::default()) else { panic!("valid: {file}") };
         anomaly_name(model.name(), &Value::Null, &witness, &history).map(str::to_owned)
@@ -228,6 +274,37 @@ mod tests {
     fn an_old_value_at_the_node_of_the_write_is_a_lost_write() {
         let found = anomaly(&[["write", "1", "n1"], ["write", "2", "n1"], ["read", "1", "n1"]]);
         assert_eq!(found.as_deref(), Some("lost write"));
+    }
+
+    #[test]
+    fn only_an_acknowledged_write_can_be_lost() {
+        let first = "0,invoke,write,1\n0,ok,write,1\n";
+        let dirty = "2,invoke,write,3\n1,invoke,read,\n1,ok,read,3\n1,invoke,read,\n1,ok,read,1\n";
+
+        for (before, after, expected) in [
+            ("", "2,info,write,3\n", ReadAnomaly::Undone),
+            ("", "", ReadAnomaly::Undone),
+            ("", "2,ok,write,3\n", ReadAnomaly::Lost),
+            ("0,invoke,write,2\n0,ok,write,2\n", "2,info,write,3\n", ReadAnomaly::Lost),
+        ] {
+            let file = format!("process,type,f,value\n{first}{before}{dirty}{after}");
+            assert_eq!(anomaly_of_file(Named::Register, &file).as_deref(), Some(expected.name()), "{file}");
+        }
+    }
+
+    #[test]
+    fn an_empty_dequeue_has_missed_an_element_that_a_later_one_gets() {
+        let calls = [["enqueue", "1", "n1"], ["dequeue", "", "n1"], ["dequeue", "1", "n1"]];
+        assert_eq!(anomaly_in(Named::Queue, &calls).as_deref(), Some("missed element"));
+    }
+
+    #[test]
+    fn an_element_that_is_enqueued_only_later_is_not_out_of_turn() {
+        let early = [["dequeue", "1", "n1"], ["enqueue", "1", "n1"]];
+        assert_eq!(anomaly_in(Named::Queue, &early).as_deref(), Some("phantom element"));
+
+        let twice = [&[["enqueue", "1", "n1"], ["dequeue", "1", "n1"]][..], &early].concat();
+        assert_eq!(anomaly_in(Named::Queue, &twice).as_deref(), Some("duplicate element"));
     }
 
     #[test]

@@ -57,6 +57,11 @@ pub(super) fn choose<M: Model>(
     }
 
     let mut chosen: Vec<CallPlace> = meanwhile.iter().map(|call| place(call)).collect();
+
+    // The last acknowledged write before all these tells a lost write from the loss of one that was only read.
+    let earlier = all().filter(|call| call.must && call.ret < first && model.produces(&call.op).is_some());
+    chosen.extend(earlier.max_by_key(|call| call.start).map(place));
+
     for Mentions { producers, later_observers } in mentions.values_mut() {
         producers.sort_by_key(|producer| producer.start);
         chosen.extend(producers.iter().take(shown.len() + 1));

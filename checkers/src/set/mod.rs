@@ -73,7 +73,7 @@ fn diagnose_with_times(history: &PairedHistory<'_>, local: LocalReads) -> Diagno
     report::of(history, local).map_or_else(Diagnosis::unknown, conclude)
 }
 
-fn conclude(SetAnalysis { report, anomaly, further, latencies, .. }: SetAnalysis) -> Diagnosis {
+fn conclude(SetAnalysis { report, anomaly, detail, further, latencies, .. }: SetAnalysis) -> Diagnosis {
     let mut notes = latencies.lines();
     if anomaly == Some(report::STALE) {
         notes.push("nothing was lost; the models `set-full` and `eventual-set` allow stale reads".to_owned());
@@ -84,7 +84,7 @@ fn conclude(SetAnalysis { report, anomaly, further, latencies, .. }: SetAnalysis
         Report { reads: 0, .. } => Diagnosis::unknown("no read of the set succeeded, so there was nothing to check"),
         _ => Diagnosis::valid(),
     };
-    diagnosis.with_notes(notes)
+    Diagnosis { detail: detail.map(|detail| detail.name().to_owned()), ..diagnosis.with_notes(notes) }
 }
 
 /// Checks a set as Jepsen's *set-full* does with `:linearizable? true`.

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use super::LocalReads;
 use super::elements::{AddedElement, ElementOutcome, Phantom, SetElements, shows};
 use super::latency::Latencies;
-use crate::diagnosis::Violation;
-use crate::history::{Operation, by_key};
+use crate::diagnosis::{ReadAnomaly, Violation};
+use crate::history::{Operation, Outcome, by_key};
 use crate::paired::PairedHistory;
 use crate::verdict::Witness;
 
@@ -49,6 +49,8 @@ pub(super) struct SetAnalysis {
     pub(super) report: Report,
     /// The name of the anomaly that the report's counterexample shows.
     pub(super) anomaly: Option<&'static str>,
+    /// What that anomaly is, where its name would mislead.
+    pub(super) detail: Option<ReadAnomaly>,
     /// An example of each other anomaly.
     pub(super) further: Vec<Violation>,
     pub(super) latencies: Latencies,
@@ -80,11 +82,12 @@ pub(super) fn of(history: &PairedHistory<'_>, local: LocalReads) -> Result<SetAn
 
     let mut worst: Vec<_> = worst.into_values().collect();
     worst.sort_by_key(WorstViolation::rank);
+    let detail = worst.first().filter(|worst| worst.is_undone()).map(|_| ReadAnomaly::Undone);
 
     let mut examples = worst.into_iter().map(|worst| (worst.anomaly(), worst.witness(&counts)));
     let (anomaly, witness) = examples.next().unzip();
     let further = examples.map(|(anomaly, witness)| Violation { anomaly: anomaly.to_owned(), witness }).collect();
-    Ok(SetAnalysis { report: Report { counts, reads, witness }, anomaly, further, latencies, has_duplicates })
+    Ok(SetAnalysis { report: Report { counts, reads, witness }, anomaly, detail, further, latencies, has_duplicates })
 }
 
 impl Counts {
@@ -133,13 +136,20 @@ fn findings(set: SetElements<'_>) -> impl Iterator<Item = SetViolation<'_>> {
 
 impl WorstViolation<'_> {
     /// Returns the rank for reporting, the lowest first: lost elements, phantoms, then stale ones, and the earliest of
-    /// each.
+    /// each. Of the lost ones, those that were acknowledged come first.
     fn rank(&self) -> (u8, usize) {
         match &self.finding {
-            SetViolation::Phantom(phantom) => (1, phantom.read.call),
+            SetViolation::Phantom(phantom) => (2, phantom.read.call),
+            SetViolation::Missed(element, _) if self.is_undone() => (1, element.added.call),
             SetViolation::Missed(element, _) if element.outcome() == ElementOutcome::Lost => (0, element.added.call),
-            SetViolation::Missed(element, _) => (2, element.added.call),
+            SetViolation::Missed(element, _) => (3, element.added.call),
         }
+    }
+
+    /// Returns true if an element is lost that was read, but never acknowledged.
+    fn is_undone(&self) -> bool {
+        matches!(&self.finding, SetViolation::Missed(element, _)
+            if element.outcome() == ElementOutcome::Lost && element.added.outcome() != Outcome::Ok)
     }
 
     /// Returns the name of the anomaly. An element is stale if a later read shows it again.

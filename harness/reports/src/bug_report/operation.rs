@@ -16,6 +16,8 @@ const MAX_CHARS: usize = 200;
 pub(super) struct OperationWords<'w> {
     pub calls: &'w [WitnessCall<'w>],
     pub mask: &'w SecretMask,
+    /// True if the check has found a read that misses a write.
+    pub misses_write: bool,
 }
 
 impl OperationWords<'_> {
@@ -87,9 +89,10 @@ impl OperationWords<'_> {
 
     /// Names an element that a list lacks although its addition had been acknowledged. A long list cannot show that.
     fn lacking(&self, read: &WitnessCall<'_>, answer: &Event) -> String {
-        let Some(elements) = answer.value.as_array() else { return String::new() };
+        let Some(elements) = answer.value.as_array().filter(|_| self.misses_write) else { return String::new() };
         let is_earlier = |add: &&WitnessCall<'_>| {
-            ["add", "broadcast"].contains(&add.first.f.as_str())
+            !add.first.value.is_null()
+                && add.first.kind == Kind::Invoke
                 && add.first.key == read.first.key
                 && add.completion.is_some_and(|end| end.kind == Kind::Ok && end.index < read.first.index)
         };

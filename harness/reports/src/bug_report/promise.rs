@@ -1,5 +1,8 @@
 //! What each check expects of a system, for a reader who does not know the check.
 
+use grudge_checkers::diagnosis::ReadAnomaly;
+use grudge_checkers::transactions::Isolation;
+use grudge_testbed::finding::Finding;
 use grudge_testbed::spec::TestSpec;
 
 use crate::CheckRecord;
@@ -60,7 +63,7 @@ const ENTRIES: &[Entry] = &[
         &["linearizable cas-register", "linearizable register"],
         "operations on one key are not linearizable",
         "Each operation on a key takes effect at one instant between its request and its answer (linearizability). So \
-         a read returns the last acknowledged write, or a later one.",
+         a read returns the last acknowledged write or a later one, and nothing older than an earlier read has returned.",
     ),
     entry(
         &["linearizable"],
@@ -206,6 +209,10 @@ impl Promise {
             return Promise { breach: "isolation anomaly", sentence: isolation(level, spec), is_built_in: true };
         }
 
+        if let Some(promise) = Finding::of(record).read_anomaly().and_then(Promise::of_read) {
+            return promise;
+        }
+
         let begins_with =
             |name: &&str| check.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
         let anomaly = record.anomaly.as_deref().filter(|_| check == "messages");
@@ -220,25 +227,41 @@ impl Promise {
             },
         }
     }
+
+    /// Returns the promise that a wrong read breaks, unless that is the one about acknowledged writes which its check
+    /// has anyway.
+    fn of_read(anomaly: ReadAnomaly) -> Option<Promise> {
+        let sentence = match anomaly {
+            ReadAnomaly::Undone => {
+                "A write that a read has returned stays in effect, even if it was never acknowledged. So no read returns \
+                 a write that a crash or a change of the leader can still undo (a dirty read)."
+            }
+            ReadAnomaly::FailedWrite => "A write that was refused has no effect, so no read returns it.",
+            _ => return None,
+        };
+        Some(Promise { breach: anomaly.name(), sentence: sentence.to_owned(), is_built_in: true })
+    }
 }
 
 fn isolation(level: &str, spec: &TestSpec) -> String {
-    let meaning = match level {
-        _ if level.ends_with("serializable") => ": their results are those of running them one after the other",
-        _ if level.contains("snapshot") => {
-            ": each reads one snapshot, and two concurrent ones do not both write the same key"
-        }
-        _ if level.ends_with("committed") && !level.ends_with("uncommitted") => {
-            ": each reads only what others have committed"
-        }
-        _ => "",
+    let known = Isolation::every().find(|known| known.name() == level);
+    let implies = |weaker| known.is_some_and(|known| known.implies(weaker));
+
+    let meaning = if implies(Isolation::Serializable) {
+        ": their results are those of running them one after the other"
+    } else if implies(Isolation::SnapshotIsolation) {
+        ": each reads one snapshot, and two concurrent ones do not both write the same key"
+    } else if implies(Isolation::ReadCommitted) {
+        ": among other things, each reads only what others have committed"
+    } else {
+        ""
     };
 
     // A cycle through the order of a client, or through real time, breaks only this part of the promise.
-    let order = if level.starts_with("strong-session-") {
-        " Each is ordered after the earlier transactions of its client."
-    } else if level.starts_with("strict-") {
+    let order = if known.is_some_and(|known| !Isolation::StrongSessionSerializable.implies(known)) {
         " Each is ordered after those that were acknowledged before it began."
+    } else if known.is_some_and(|known| !Isolation::Serializable.implies(known)) {
+        " Each is ordered after the earlier transactions of its client."
     } else {
         ""
     };
@@ -253,7 +276,8 @@ fn isolation(level: &str, spec: &TestSpec) -> String {
 mod tests {
     use std::collections::BTreeSet;
 
-    use grudge_checkers::verdict::Verdict;
+    use grudge_checkers::diagnosis::Diagnosis;
+    use grudge_checkers::verdict::{Verdict, Witness};
     use grudge_testbed::fault::BackendKind;
     use grudge_workloads::registry;
 
@@ -295,6 +319,16 @@ mod tests {
         let anomaly = Some("too many messages".to_owned());
         let record = CheckRecord { anomaly, ..CheckRecord::required("messages", Verdict::Valid) };
         assert_eq!(Promise::of(&record, &usual()).breach, "too many messages");
+    }
+
+    #[test]
+    fn a_dirty_read_does_not_break_the_promise_about_acknowledged_writes() {
+        for (check, anomaly) in [("linearizable cas-register", "at `read`"), ("set-full", "lost")] {
+            let diagnosis = Diagnosis::invalid(Some(anomaly), Witness::of(None, String::new(), []));
+            let detail = Some(ReadAnomaly::Undone.name().to_owned());
+            let record = CheckRecord { detail, ..CheckRecord::new(check, diagnosis) };
+            assert!(Promise::of(&record, &usual()).sentence.contains("never acknowledged"), "{check}");
+        }
     }
 
     #[test]

@@ -2,9 +2,11 @@
 //!
 //! Simulated runs have no recorded requests and answers, so their steps only name operations and values.
 
+use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::mentions::{self, Mention};
 use grudge_testbed::console::names::{capitalized, counted};
+use grudge_testbed::finding::Finding;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::store::lanes::LaneKind;
 use grudge_testbed::system::System;
@@ -115,7 +117,8 @@ impl Story {
         }
 
         let transcripts = Transcripts::read(run.folder, &told);
-        let words = OperationWords { calls: &all, mask: &run.mask };
+        let misses_write = Finding::of(run.record).read_anomaly().is_some_and(ReadAnomaly::misses_write);
+        let words = OperationWords { calls: &all, mask: &run.mask, misses_write };
         for call in &told {
             let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.public(text))));
             self.steps.push(Step {

@@ -16,6 +16,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::{CheckRecord, FailureClass};
 use serde::{Deserialize, Serialize};
@@ -28,9 +29,6 @@ const SEPARATOR: &str = ": ";
 
 /// The one anomaly of a system that does not recover. It is left out of names.
 pub const NO_RECOVERY: &str = "no recovery";
-
-/// A read that misses a write is stale or shows a loss, depending only on what later reads see.
-const MISSED_WRITE: [&str; 4] = ["stale", "lost", "stale read", "lost write"];
 
 /// Other names of checks, each with the name that runs print.
 const ALIASES: [(&str, &str); 2] = [
@@ -114,11 +112,18 @@ impl Finding {
     /// Returns true if one defect can explain both, as far as their names tell. A finding without a name for its
     /// anomaly, as in the run of an older release, is like any other of its check.
     pub fn is_same_defect(&self, other: &Finding) -> bool {
-        let is_alike = |(one, other): (String, String)| {
-            let both_miss_a_write = MISSED_WRITE.contains(&one.as_str()) && MISSED_WRITE.contains(&other.as_str());
-            both_miss_a_write || begins_with(&one, &other) || begins_with(&other, &one)
-        };
+        if let Some((one, another)) = self.read_anomaly().zip(other.read_anomaly()) {
+            return self.check == other.check && one.is_like(another);
+        }
+
+        let is_alike = |(one, other): (String, String)| begins_with(&one, &other) || begins_with(&other, &one);
         self.check == other.check && self.telling_kind().zip(other.telling_kind()).is_none_or(is_alike)
+    }
+
+    /// Returns what is wrong with a read, if that is what it has found. The last part of its name is the most exact.
+    pub fn read_anomaly(&self) -> Option<ReadAnomaly> {
+        let kind = self.telling_kind().filter(|_| matches!(self.check, CheckId::Other(_)))?;
+        ReadAnomaly::named(kind.rsplit(SEPARATOR).next()?)
     }
 
     /// Returns its kind, if that tells defects apart.

@@ -1,6 +1,7 @@
 //! The names that checks can print, so that a misspelt one is refused before a run instead of matching nothing.
 
 use grudge_checkers::checker::Checker;
+use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::ladder::Level;
 use grudge_checkers::transactions::{Class, Isolation};
 use grudge_workloads::check::{Check, FailedAssertion};
@@ -31,7 +32,7 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["faults", "completeness", "clients", "assertions-reached", "workload", "last phase"], &[]),
 
     family(&["linearizable register", "linearizable cas-register"],
-        &["stale read", "lost write", "phantom value", "read of a failed write"]),
+        &["stale read", "lost write", "phantom value", "read of a failed write", ReadAnomaly::Undone.name()]),
     family(&["linearizable cas-register (updates only)"], &[]),
     family(&["linearizable mutex", "holders"], &["two holders"]),
     family(&["linearizable fenced-mutex"], &["token that did not grow", "use of an outdated token"]),
