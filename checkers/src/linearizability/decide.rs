@@ -115,7 +115,10 @@ impl<M: Model> UndecidedKey<M> {
     /// Searches until the budget is exhausted.
     pub(super) fn search_within(self, model: &M, shared: &SharedBudget) -> Result<KeyResult<M>, AbandonedSearch<M>> {
         // The complete search keeps some time, in which it can find a prefix for the report.
-        let quick = descent::attempt(model, &self.history, &shared.with_share_of_time(0.75));
+        let for_attempts = shared.with_share_of_time(0.75);
+        let matched = || containers::attempt(model, &self.history.calls, &mut for_attempts.budget());
+        let quick =
+            descent::attempt(model, &self.history, &for_attempts).or_else(|| matched().map(SearchResult::Order));
         let searched = quick.unwrap_or_else(|| search::search(model, &self.history.init, &self.history.calls, shared));
 
         let outcome = match searched {

@@ -11,6 +11,7 @@ mod csv;
 mod etcd_api;
 mod every_checker;
 mod examples;
+mod few_values;
 mod foreign;
 mod formats;
 mod fuzz;

@@ -10,11 +10,15 @@
 //! Equal values of a queue or stack are distinguished in [`repeated`], and operations of unknown outcome are treated in
 //! [`contents`]. If removals of unknown outcome may have taken values, the first three algorithms decide what does not
 //! depend on that; [`lost_removals`] guesses what they took, and if no guess has a linearization, the search decides.
+//! For a queue or stack, it begins with a quick [`mod@attempt`].
 
+mod attempt;
 mod contents;
 mod explain;
 mod interval_set;
 mod lost_removals;
+mod matching;
+mod nesting;
 mod priority_queue;
 mod queue;
 mod quickxplain;
@@ -34,6 +38,7 @@ use crate::models::{Family, Model};
 use contents::{ContainerPart, Contents, ContentsError};
 use lost_removals::IndeterminateRemovals;
 
+pub(super) use attempt::attempt;
 pub(super) use explain::explain;
 pub(super) use shrink::{expire, shrink};
 

@@ -13,7 +13,7 @@ use super::super::budget::{Budget, BudgetExhausted, SharedBudget};
 use super::super::choices::Choices;
 use super::super::key_history::ModelCall;
 use super::contents::{ContainerPart, Contents, ContentsError, Moments, Span, ValueCalls};
-use super::{ContainerContradiction, ContainerResult, ContradictionKind, OrderError, OrderFn, judge_contents};
+use super::{ContainerContradiction, ContainerResult, ContradictionKind, OrderError, OrderFn, attempt, judge_contents};
 use crate::models::{Access, Datum, Family, Item, Model};
 
 /// Maximum number of pairings for one value.
@@ -176,6 +176,13 @@ impl RepeatedValues<'_> {
             let open: Vec<usize> = places.into_iter().filter(|&place| self.values[place].pairings.len() > 1).collect();
             if open.is_empty() {
                 return Ok(ContainerResult::NoOrder(self.whole(model, calls, &refuted)));
+            }
+
+            // The combinations are many where many values repeat, and a correct container has a quicker way.
+            if all_refuted.is_empty()
+                && let Some(order) = attempt(model, calls, &mut shared.with_share_of_time(0.5).budget())
+            {
+                return Ok(ContainerResult::Order(order));
             }
 
             all_refuted.extend(refuted);
