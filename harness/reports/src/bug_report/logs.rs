@@ -23,7 +23,7 @@ const MAX_LINE_CHARS: usize = 300;
 
 /// Returns the log around a crash, or else the last lines before the violation. Nodes may have logged nothing.
 pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
-    let crashed = run.results.crash_reason().and_then(CrashReason::parse);
+    let crashed = run.results.any_crash();
     let mut of_crash = Vec::new();
     if let Some(crash) = crashed.or_else(|| fatal_line(run)) {
         let lines = around_last_words(run, crash).unwrap_or_else(|| quoted_lines(run));
@@ -45,7 +45,13 @@ pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
 
 /// Returns a fatal line that a node has survived, like the last words of a crash.
 fn fatal_line<'r>(run: &FailedRun<'r>) -> Option<CrashReason<'r>> {
-    let sentence = run.witness.reason.lines().next().filter(|_| run.check == CheckId::Logs)?;
+    let record = run.results.judgements.iter().find(|record| run.check == CheckId::Logs && run.check.made(record))?;
+    if let Some(failed) = &record.failed_node {
+        return Some(CrashReason::from(&**failed));
+    }
+
+    // Runs of earlier releases have only the sentence.
+    let sentence = run.witness.reason.lines().next()?;
     let (node, rest) = sentence.split_once(" logged ")?;
     Some(CrashReason { node, status: "", logged: Some(rest.split_once(": ")?.1) })
 }

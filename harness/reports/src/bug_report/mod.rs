@@ -32,7 +32,7 @@ use super::headline::{from_first_word, named_anomaly};
 use super::html::RunView;
 use super::lead_up::LeadUp;
 use super::row_result::{RowOutcome, RowResult};
-use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
+use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
 use markdown::{code, prose};
 use promise::Promise;
 pub use reproducer::Reproducer;
@@ -201,7 +201,7 @@ impl FailedRun<'_> {
     /// Returns what else a reader should know at once.
     fn remarks(&self) -> Vec<String> {
         let results = self.results;
-        let crash = results.crash_reason().and_then(CrashReason::parse).filter(|_| results.crash().is_none());
+        let crash = results.any_crash().filter(|_| results.crash().is_none());
         let mut remarks =
             Vec::from_iter(crash.map(|crash| format!("**Besides:** {}", observation::of_crash(self, crash))));
 
