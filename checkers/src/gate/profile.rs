@@ -318,7 +318,8 @@ fn of_model(model: Named) -> Profile {
         Named::Register => Profile::of_registers(&["read", "write"]),
         Named::CasRegister => Profile::of_registers(&["read", "write", "cas"]),
         Named::Kv => Profile::of(&["get", "put", "append"]).observed_by(&["get"]),
-        Named::Mutex => lock,
+        // The verdict does not depend on clients, but a counterexample pairs each release with its acquisition.
+        Named::Mutex => Profile { allows_overlaps: true, ..lock },
         Named::FencedMutex => Profile::of(&["acquire", "prove", "release"]),
         Named::OwnedMutex | Named::ReentrantMutex => lock.using(OrderUse::Both),
         Named::Semaphore => lock.using(OrderUse::Both).assuming(&[Assumption::Permits]),

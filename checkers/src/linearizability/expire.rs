@@ -59,7 +59,7 @@ pub(super) fn expire<M: Model>(
     }
 
     if model.family().is_container() {
-        containers::expire(model, calls, budget)?;
+        return containers::expire(model, calls, budget);
     }
 
     if model.family() != Family::Register {

@@ -13,6 +13,9 @@ use super::told_calls::{IllegalCall, ToldCall, ToldCalls};
 use crate::graph::{Access, HistoryGraph, Relation};
 use crate::history::Operation;
 
+/// The most operations among which a cycle is looked for, which takes cubic time.
+const MAX_FOR_CYCLE: usize = 500;
+
 /// A sentence for the user, and an operation that it mentions beside those of the counterexample.
 pub(super) struct Explanation<'t> {
     pub(super) reason: String,
@@ -151,6 +154,10 @@ impl<'t> Explainer<'_, 't> {
 
     /// Finds the shortest cycle of operations that have to come before each other.
     fn cycle(&self) -> Option<Vec<CycleStep>> {
+        if self.calls.len() > MAX_FOR_CYCLE {
+            return None;
+        }
+
         let mut steps = self.known_steps();
         loop {
             if let Some(cycle) = shortest_cycle(self.calls.len(), &steps) {
@@ -270,7 +277,12 @@ impl<'t> Explainer<'_, 't> {
 
         let IllegalCall { at, state } = self.told.narrator.first_illegal()?;
         let since = at.checked_sub(1).map_or("initially".to_owned(), |at| format!("after {}", self.describe(at)));
-        Some(format!("{}, although {state} {since}", self.describe(at)))
+
+        // Calls behind the illegal one are needed only against an innocent explanation.
+        let is_last = at + 1 == self.calls.len();
+        let rest =
+            if is_last { "" } else { "; the later operations rule out that a call of unknown outcome explains it" };
+        Some(format!("{}, although {state} {since}{rest}", self.describe(at)))
     }
 
     /// True if both replaced the same value.

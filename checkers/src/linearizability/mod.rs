@@ -29,7 +29,9 @@ mod selected_events;
 mod shrink;
 mod texts;
 mod told_calls;
+mod unpaired;
 mod violation;
+mod with_optional;
 
 use std::time::{Duration, Instant};
 

@@ -7,6 +7,7 @@ use super::key_history::{self, KeyHistory, ModelCall};
 use super::last_state::LastState;
 use super::selected_events::SelectedEvents;
 use super::told_calls::ToldCalls;
+use super::unpaired::{self, Pairing};
 use super::{anomaly_name, excerpt, localize, minimize, shrink};
 use crate::history::Tape;
 use crate::models::Model;
@@ -69,13 +70,16 @@ impl<M: Model> KeyViolation<M> {
         let calls = match self.contradiction {
             Some(_) => self.calls,
             None if model.family().is_container() => containers::shrink(model, &self.history, self.calls, deadline),
-            None => {
-                // Each stage is more thorough than the one before, and affordable only on the fewer calls that it
-                // leaves.
-                let calls = localize::localize(model, &self.history, self.calls, shared);
-                let calls = shrink::shrink(model, &self.history, calls, deadline);
-                minimize::minimize(model, &self.history, calls, deadline)
-            }
+            None => match unpaired::examine(model, &self.history, self.calls, self.at, deadline) {
+                Pairing::Fails(calls) => calls,
+                Pairing::Holds(calls) => {
+                    // Each stage is more thorough than the one before, and affordable only on the fewer calls that it
+                    // leaves.
+                    let calls = localize::localize(model, &self.history, calls, shared);
+                    let calls = shrink::shrink(model, &self.history, calls, deadline);
+                    minimize::minimize(model, &self.history, calls, deadline)
+                }
+            },
         };
 
         // The check stored no events, so those of the counterexample are read from the history again.

@@ -1,9 +1,10 @@
 //! An object without the type of its memory, so that the check of counterexamples is compiled once for all objects.
 
+use super::innocent::{self, Candidate};
 use super::{Part, Replay, brute_force};
 use crate::history::{Event, Operation};
 
-/// The methods of [`Replay`] that do not name its memory, and the search that uses the others.
+/// The methods of [`Replay`] that do not name its memory, and the searches that use the others.
 pub(super) trait AnyReplay {
     fn part(&self, operation: &Operation<'_>) -> Part;
     fn depends(&self, operation: &Operation<'_>, on: &Operation<'_>) -> bool;
@@ -11,7 +12,9 @@ pub(super) trait AnyReplay {
     fn is_settled(&self, operation: &Operation<'_>, all: &mut dyn Iterator<Item = &Operation<'_>>) -> bool;
     fn overwrites_for(&self, later: &Operation<'_>, operation: &Operation<'_>) -> bool;
     fn are_a_pair(&self, one: &Operation<'_>, next: &Operation<'_>) -> bool;
+    fn gives_back(&self, operation: &Operation<'_>) -> bool;
     fn forget(&self, operation: &Operation<'_>) -> Option<Event>;
+    fn has_innocent_order(&self, candidates: &[Candidate<'_>], steps: u64) -> Option<bool>;
     fn has_legal_order(&self, operations: &[(Operation<'_>, Part)], steps: u64) -> Option<bool>;
 }
 
@@ -38,6 +41,14 @@ impl<R: Replay> AnyReplay for R {
 
     fn are_a_pair(&self, one: &Operation<'_>, next: &Operation<'_>) -> bool {
         Replay::are_a_pair(self, one, next)
+    }
+
+    fn gives_back(&self, operation: &Operation<'_>) -> bool {
+        Replay::gives_back(self, operation)
+    }
+
+    fn has_innocent_order(&self, candidates: &[Candidate<'_>], steps: u64) -> Option<bool> {
+        innocent::exists(self, candidates, steps)
     }
 
     fn forget(&self, operation: &Operation<'_>) -> Option<Event> {

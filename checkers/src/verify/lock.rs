@@ -47,4 +47,13 @@ impl Replay for Lock {
     fn are_a_pair(&self, one: &Operation<'_>, next: &Operation<'_>) -> bool {
         one.f().strip_prefix("acquire").is_some_and(|what| next.f().strip_prefix("release") == Some(what))
     }
+
+    fn gives_back(&self, operation: &Operation<'_>) -> bool {
+        operation.f().starts_with("release")
+    }
+
+    fn is_same(&self, one: &Self::Memory, other: &Self::Memory) -> bool {
+        let holds = |(_, held): &(&Process, &[u32; 2])| **held != [0, 0];
+        one.iter().filter(holds).eq(other.iter().filter(holds))
+    }
 }

@@ -17,12 +17,14 @@
 //!
 //! A *replay* is a reference model, written as plainly as possible: it works on the JSON of the history and shares no
 //! code with the [models](crate::model), so that one mistake cannot affect both. A linearization is accepted after it
-//! was replayed; a counterexample after every order of its few operations was tried.
+//! was replayed; a counterexample after every order of its few operations was tried, and no other operation of the
+//! history was found to explain them.
 
 mod any_replay;
 mod brute_force;
 mod containers;
 mod fenced;
+mod innocent;
 mod kv;
 mod lock;
 mod mutex;
@@ -131,8 +133,8 @@ pub trait Replay {
         false
     }
 
-    /// Returns true if the other operations of the key account for all effects of this one: then it does not go with
-    /// operations of unknown outcome.
+    /// Returns true if the operations of the counterexample account for all effects of this one: then it does not go
+    /// with operations of unknown outcome.
     fn is_settled(&self, _operation: &Operation<'_>, _all: &mut dyn Iterator<Item = &Operation<'_>>) -> bool {
         false
     }
@@ -151,6 +153,17 @@ pub trait Replay {
     /// Returns true if two operations of a process, with only whole pairs between them, are left out together or not at
     /// all.
     fn are_a_pair(&self, _one: &Operation<'_>, _next: &Operation<'_>) -> bool {
+        false
+    }
+
+    /// Returns true if the operation is the second of a [pair](Replay::are_a_pair) where all is in order, as a release
+    /// is.
+    fn gives_back(&self, _operation: &Operation<'_>) -> bool {
+        false
+    }
+
+    /// Returns true if two states are known to be equal, which only makes a search shorter.
+    fn is_same(&self, _one: &Self::Memory, _other: &Self::Memory) -> bool {
         false
     }
 

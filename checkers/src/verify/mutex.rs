@@ -21,4 +21,12 @@ impl Replay for Mutex {
     fn are_a_pair(&self, one: &Operation<'_>, next: &Operation<'_>) -> bool {
         one.f() != next.f()
     }
+
+    fn gives_back(&self, operation: &Operation<'_>) -> bool {
+        operation.f() == "release"
+    }
+
+    fn is_same(&self, one: &bool, other: &bool) -> bool {
+        one == other
+    }
 }

@@ -6,13 +6,21 @@
 //! one of the returns that it shows, at which they have no linearization even after each one that depends on an
 //! operation outside was made to [forget](Replay::forget) its observation, or was left out as well. Operations that
 //! began later are only mentioned.
+//!
+//! At the first such moment, they must also have no [innocent](super::innocent) explanation, in which any of the other
+//! operations have taken effect. For most objects that follows from the above, and is a second opinion. It is the proof
+//! for a lock with a release that belongs to no acquisition of its process, since pairs cannot be left out there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::any_replay::AnyReplay;
+use super::innocent::Candidate;
 use super::{Part, Replay};
 use crate::history::{Event, History, Operation, Process};
 use crate::verdict::Witness;
+
+/// The most steps of a search for an innocent explanation that is only a second opinion.
+const SECOND_OPINION_STEPS: u64 = 200_000;
 
 /// Checks that these operations, a part of those of the counterexample's key, have no linearization, so that the whole
 /// has none.
@@ -44,6 +52,8 @@ enum Unproven {
     NoHistory(String),
     #[error("the counterexample's {operations} operations have a legal order")]
     HasOrder { operations: usize },
+    #[error("the counterexample's {operations} operations have a legal order together with some that it does not show")]
+    HasExplanation { operations: usize },
     #[error("the counterexample's {operations} operations have too many orders to try")]
     GaveUp { operations: usize },
 }
@@ -62,19 +72,27 @@ pub fn spare_operation<R: Replay>(
 ) -> Result<Option<Event>, String> {
     let check = WitnessCheck::new(object, history, witness, steps).map_err(|unproven| unproven.to_string())?;
     let mut shown = check.inside.iter().copied().filter(|&number| !check.is_only_mentioned(number));
-    let spare = shown.find(|number| check.has_legal_order(Some(*number), steps) == Some(false));
+    let spare = shown.find(|number| match check.can_omit_pairs {
+        true => check.has_legal_order(Some(*number), steps) == Some(false),
+        false => check.without(*number).prove(steps).is_ok(),
+    });
     Ok(spare.map(|number| check.operations[number].0.invoke.clone()))
 }
 
+#[derive(Clone)]
 struct WitnessCheck<'a> {
     object: &'a dyn AnyReplay,
     /// All operations of the counterexample's key, each with its part.
     operations: Vec<(Operation<'a>, Part)>,
     /// Numbers of operations that are left out together.
     pairs: BTreeMap<usize, usize>,
+    /// False if a release may have freed what another process had acquired. There are no pairs then.
+    can_omit_pairs: bool,
     /// Numbers of the operations of the counterexample.
     inside: BTreeSet<usize>,
-    /// Those of them that go with no operation of unknown outcome.
+    /// The moments to try: the returns that the counterexample shows.
+    returns: BTreeSet<usize>,
+    /// The operations of the counterexample that go with no operation of unknown outcome at the moment.
     settled: BTreeSet<usize>,
     /// The moment at which they have no linearization.
     now: usize,
@@ -90,7 +108,6 @@ impl<'a> WitnessCheck<'a> {
         let is_shown = |number: &usize| shown.contains(&operations[*number].0.invoke.index);
         let inside: BTreeSet<usize> = (0..operations.len()).filter(is_shown).collect();
 
-        // The moments to try are the returns that the counterexample shows.
         let returned = inside
             .iter()
             .map(|&number| &operations[number])
@@ -98,25 +115,76 @@ impl<'a> WitnessCheck<'a> {
 
         let returns: BTreeSet<usize> = returned.filter_map(|(operation, part)| part.returned(operation)).collect();
 
-        let pairs = pairs(object, &operations);
-        let all = || operations.iter().filter(|(_, part)| *part != Part::Never).map(|(operation, _)| operation);
-        let is_settled = |number: &usize| object.is_settled(&operations[*number].0, &mut all());
-        let settled = inside.iter().copied().filter(is_settled).collect();
-        let mut check = WitnessCheck { object, operations, pairs, inside, settled, now: 0 };
+        let mut pairs = pairs(object, &operations);
+        let can_omit_pairs = are_releases_paired(object, &operations, &pairs, returns.last().copied().unwrap_or(0));
+        if !can_omit_pairs {
+            pairs.clear();
+        }
+
+        let settled = BTreeSet::new();
+        WitnessCheck { object, operations, pairs, can_omit_pairs, inside, returns, settled, now: 0 }.prove(steps)
+    }
+
+    fn without(&self, number: usize) -> Self {
+        let mut check = self.clone();
+        check.inside.remove(&number);
+        check
+    }
+
+    /// Goes to the first moment without a legal order, and makes sure that nothing outside explains it.
+    fn prove(mut self, steps: u64) -> Result<Self, Unproven> {
+        let operations = self.inside.len();
         let mut tried_all = true;
 
-        // One moment without a legal order is a proof.
-        for now in returns {
-            check.now = now;
-            match check.has_legal_order(None, steps) {
-                Some(false) => return Ok(check),
+        for now in self.returns.clone() {
+            self.go_to(now);
+            match self.has_legal_order(None, steps) {
+                Some(false) => {
+                    return match self.has_innocent_order(steps) {
+                        Some(true) => Err(Unproven::HasExplanation { operations }),
+                        None if !self.can_omit_pairs => Err(Unproven::GaveUp { operations }),
+                        Some(false) | None => Ok(self),
+                    };
+                }
                 Some(true) => {}
                 None => tried_all = false,
             }
         }
 
-        let operations = check.inside.len();
         Err(if tried_all { Unproven::HasOrder { operations } } else { Unproven::GaveUp { operations } })
+    }
+
+    /// Sets the moment. Only what the counterexample has shown by then can settle an operation.
+    fn go_to(&mut self, now: usize) {
+        let shown = self.inside.iter().map(|number| &self.operations[*number]);
+        let begun = shown.filter(|(operation, part)| *part != Part::Never && operation.call < now);
+        let as_of_now = |(operation, _): &(Operation<'a>, Part)| match operation.ret > Some(now) {
+            true => Operation { completion: None, ret: None, ..*operation },
+            false => *operation,
+        };
+        let known: Vec<Operation<'_>> = begun.map(as_of_now).collect();
+
+        let is_settled = |number: &usize| self.object.is_settled(&self.operations[*number].0, &mut known.iter());
+        self.settled = self.inside.iter().copied().filter(is_settled).collect();
+        self.now = now;
+    }
+
+    /// Tells whether the operations have a linearization if any others may have happened, each in its own time. A pair
+    /// that is left out explains nothing, since its release only undoes its own acquisition.
+    fn has_innocent_order(&self, steps: u64) -> Option<bool> {
+        let candidates = self.operations.iter().enumerate().filter_map(|(number, (operation, part))| {
+            let is_inside = self.inside.contains(&number);
+            let may_take_part = !self.is_only_mentioned(number) && (is_inside || !self.pairs.contains_key(&number));
+            let deadline = part.returned(operation).filter(|ret| *ret <= self.now);
+            may_take_part.then_some(Candidate {
+                operation: *operation,
+                is_required: is_inside && deadline.is_some(),
+                deadline,
+            })
+        });
+
+        let steps = if self.can_omit_pairs { steps.min(SECOND_OPINION_STEPS) } else { steps };
+        self.object.has_innocent_order(&candidates.collect::<Vec<_>>(), steps)
     }
 
     /// Returns true if the operation is no part of an order, or began after that moment.
@@ -215,4 +283,18 @@ fn pairs(object: &dyn AnyReplay, operations: &[(Operation<'_>, Part)]) -> BTreeM
     }
 
     pairs
+}
+
+/// Returns true if each release before a moment follows an acquisition of its process that had succeeded.
+fn are_releases_paired(
+    object: &dyn AnyReplay,
+    operations: &[(Operation<'_>, Part)],
+    pairs: &BTreeMap<usize, usize>,
+    now: usize,
+) -> bool {
+    let begun = operations.iter().enumerate().filter(|(_, (it, part))| *part != Part::Never && it.call < now);
+    begun.filter(|(_, (operation, _))| object.gives_back(operation)).all(|(number, (release, _))| {
+        let acquisition = pairs.get(&number).map(|other| &operations[*other]);
+        acquisition.and_then(|(it, part)| part.returned(it)).is_some_and(|ret| ret < release.call)
+    })
 }

@@ -7,6 +7,7 @@ mod common;
 
 mod ambiguous;
 mod contended;
+mod counterexamples;
 mod csv;
 mod etcd_api;
 mod every_checker;

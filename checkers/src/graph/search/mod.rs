@@ -12,6 +12,7 @@ mod explain;
 mod guided;
 mod objects;
 mod plan;
+mod values;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -220,6 +221,8 @@ impl<'o> GraphSearch<'o> {
 
     /// Chooses the operations that show why a part of the history has no legal order.
     fn counterexample(&mut self, mut part: Vec<OpId>, mut dead_end: Vec<OpId>, bounds: Bounds) -> Vec<OpId> {
+        self.drop_needless_values(&mut part, &mut dead_end, bounds);
+
         // A removal may make others needless, so it is repeated until nothing more can go.
         let mut before = MAX_MINIMIZED + 1;
         while part.len() < before {
@@ -241,6 +244,9 @@ impl<'o> GraphSearch<'o> {
                 }
             }
         }
+
+        self.drop_needless_values(&mut part, &mut dead_end, bounds);
+        self.drop_needless_removals(&mut part);
 
         self.is_shown_whole = part.partition_point(|node| self.objects.is_operation(*node)) <= MAX_SHOWN;
         let mut shown = if self.is_shown_whole { part } else { dead_end };

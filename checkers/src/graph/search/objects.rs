@@ -5,7 +5,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::graph::OpId;
 use crate::history::Operation;
-use crate::models::{Data, Datum, Family, Meaning, Model};
+use crate::models::{Access, Data, Datum, Family, Meaning, Model};
 
 /// The number of a state of an object.
 pub(super) type StateId = u32;
@@ -43,6 +43,7 @@ trait Steps {
     fn is_legal(&self, order: &[OpId], calls: &[Call], keys: usize) -> bool;
     fn state_bytes(&self) -> usize;
     fn forget_states(&mut self);
+    fn access(&self, op: OpId) -> Option<Access>;
     fn describe(&self, op: OpId) -> Option<String>;
 }
 
@@ -91,6 +92,20 @@ impl Objects {
     /// Returns the initial value if the objects are registers.
     pub(super) fn register_value(&self) -> Option<Datum> {
         self.steps.register_value()
+    }
+
+    /// Returns the value that an operation on a container is known to concern.
+    pub(super) fn contained_value(&self, op: OpId) -> Option<Datum> {
+        match self.steps.access(op)? {
+            Access::Put(item) | Access::Took(item) => Some(item.value),
+            Access::Element(value, _) => Some(value),
+            Access::Empty | Access::TookSomething => None,
+        }
+    }
+
+    /// Returns true for a removal from a container whose outcome is unknown.
+    pub(super) fn takes_unknown_value(&self, op: OpId) -> bool {
+        self.steps.access(op) == Some(Access::TookSomething)
     }
 
     /// Returns the state after an operation, if that is legal.
@@ -183,6 +198,10 @@ impl<M: Model> Steps for ModelSteps<M> {
         self.states.truncate(1);
         self.states.shrink_to_fit();
         self.bytes = 0;
+    }
+
+    fn access(&self, op: OpId) -> Option<Access> {
+        self.model.container(self.ops.get(op as usize)?.as_ref()?)
     }
 
     fn describe(&self, op: OpId) -> Option<String> {

@@ -25,12 +25,13 @@ const MAX_DIRECT_SEARCH: usize = 24;
 ///
 /// A value that may have been added, and is not known to have been removed, can be left out of a linearization, with
 /// the removal of unknown outcome that took it there, if one did. And if as many removals are known as values can have
-/// been added, then none is left for removals of unknown outcome.
+/// been added, then none is left for removals of unknown outcome. These removals are returned, since they may matter in
+/// a part of the calls.
 pub(in super::super) fn expire<M: Model>(
     model: &M,
     calls: &mut Vec<ModelCall<M::Op>>,
     budget: &mut Budget<'_>,
-) -> Result<(), BudgetExhausted> {
+) -> Result<Vec<ModelCall<M::Op>>, BudgetExhausted> {
     let access = |call: &ModelCall<M::Op>| model.container(&call.op);
     let mut all_taken: FxHashSet<Datum> = FxHashSet::default();
     for call in calls.iter() {
@@ -41,23 +42,24 @@ pub(in super::super) fn expire<M: Model>(
     let is_missed = |call: &ModelCall<M::Op>| put(access(call)).is_none_or(|value| all_taken.contains(&value));
     calls.retain(|call| call.must || is_missed(call));
 
-    if unsettled(model, calls, budget)?.is_empty() {
-        calls.retain(|call| call.must || access(call) != Some(Access::TookSomething));
+    if !unsettled(model, calls, budget)?.is_empty() {
+        return Ok(Vec::new());
     }
-    Ok(())
+    Ok(calls.extract_if(.., |call| !call.must && access(call) == Some(Access::TookSomething)).collect())
 }
 
-/// Reduces calls without a linearization to a few that have none either.
+/// Reduces calls without a linearization to a few that have none either, and that show by themselves why no removal of
+/// unknown outcome helps.
 pub(in super::super) fn shrink<M: Model>(
     model: &M,
     history: &KeyHistory<M>,
     calls: Vec<ModelCall<M::Op>>,
     deadline: Instant,
 ) -> Vec<ModelCall<M::Op>> {
-    let shared = SharedBudget::new(deadline, usize::MAX);
-    let Ok(unsettled) = unsettled(model, &history.calls, &mut shared.budget()) else { return calls };
-    let shrinker = ContainerShrinker { model, history, unsettled, deadline };
-    let mut calls = calls;
+    let all = history.calls.iter().chain(&history.expired);
+    let lost = all.filter(|call| is_lost(model, call)).cloned().collect();
+    let shrinker = ContainerShrinker { model, history, lost, deadline };
+    let mut calls = shrinker.with_lost(&shrinker.with_later_removals(calls));
 
     loop {
         let part = shrinker.smaller(&calls);
@@ -69,12 +71,18 @@ pub(in super::super) fn shrink<M: Model>(
             continue;
         }
 
-        // The remaining calls may show the violation earlier, and some of them may no longer be needed.
-        match shrinker.stuck(&part).filter(|stuck| Some(*stuck) < last) {
-            Some(stuck) => calls = calls_as_of(model, &part, stuck),
+        // The remaining calls may show the violation earlier, and some of them may no longer be needed. By then, a
+        // removal of unknown outcome may have taken a value that is accounted for only later.
+        let with_lost = shrinker.with_lost(&part);
+        match shrinker.stuck(&with_lost).filter(|stuck| Some(*stuck) < last) {
+            Some(stuck) => calls = calls_as_of(model, &with_lost, stuck),
             None => return part,
         }
     }
+}
+
+fn is_lost<M: Model>(model: &M, call: &ModelCall<M::Op>) -> bool {
+    model.container(&call.op) == Some(Access::TookSomething)
 }
 
 /// Returns the values of which more can have been added than are known to have been removed.
@@ -117,13 +125,42 @@ type Piece<Op> = Vec<ModelCall<Op>>;
 struct ContainerShrinker<'a, M: Model> {
     model: &'a M,
     history: &'a KeyHistory<M>,
-    unsettled: FxHashSet<Datum>,
+    /// All removals of unknown outcome.
+    lost: Vec<ModelCall<M::Op>>,
     deadline: Instant,
 }
 
 impl<M: Model> ContainerShrinker<'_, M> {
-    fn is_lost(&self, call: &ModelCall<M::Op>) -> bool {
-        self.model.container(&call.op) == Some(Access::TookSomething)
+    /// Returns the values of which these calls may leave some; none if the time is over.
+    fn unsettled(&self, calls: &[ModelCall<M::Op>]) -> Option<FxHashSet<Datum>> {
+        unsettled(self.model, calls, &mut SharedBudget::new(self.deadline, usize::MAX).budget()).ok()
+    }
+
+    /// Adds the later calls on the same values, if the check has relied on them to rule out removals of unknown outcome.
+    fn with_later_removals(&self, calls: Vec<ModelCall<M::Op>>) -> Vec<ModelCall<M::Op>> {
+        if self.lost.is_empty() || self.unsettled(&self.history.calls).is_none_or(|values| !values.is_empty()) {
+            return calls;
+        }
+
+        let value = |call: &ModelCall<M::Op>| {
+            let access = self.model.container(&call.op);
+            put(access).or(taken(access))
+        };
+        let values: FxHashSet<Datum> = calls.iter().filter_map(value).collect();
+        let starts: FxHashSet<u32> = calls.iter().map(|call| call.start).collect();
+
+        let belongs = |call: &&ModelCall<M::Op>| {
+            starts.contains(&call.start) || value(call).is_some_and(|it| values.contains(&it))
+        };
+        self.history.calls.iter().filter(belongs).cloned().collect()
+    }
+
+    /// Adds the removals of unknown outcome that began before the last return of these calls.
+    fn with_lost(&self, calls: &[ModelCall<M::Op>]) -> Vec<ModelCall<M::Op>> {
+        let last = last_return(calls);
+        let others = calls.iter().filter(|call| !is_lost(self.model, call)).cloned().collect();
+        let begun: Vec<_> = self.lost.iter().filter(|call| Some(call.start) < last).cloned().collect();
+        whole(&[others], &begun)
     }
 
     /// Groups the calls into pieces, ordered by the first call of each.
@@ -135,7 +172,7 @@ impl<M: Model> ContainerShrinker<'_, M> {
         let mut first: FxHashMap<Datum, u32> = FxHashMap::default();
         let mut pieces: BTreeMap<u32, Piece<M::Op>> = BTreeMap::new();
 
-        for call in calls.iter().filter(|call| !self.is_lost(call)) {
+        for call in calls.iter().filter(|call| !is_lost(self.model, call)) {
             // The calls on a value that was both added and removed form one piece. Any other call is a piece alone.
             let value = put(access(call)).or(taken(access(call))).filter(is_bound);
             let place = value.map_or(call.start, |value| *first.entry(value).or_insert(call.start));
@@ -148,8 +185,9 @@ impl<M: Model> ContainerShrinker<'_, M> {
     /// Returns a minimal set of pieces without a linearization. If the values with known removals have none, it
     /// consists of these; otherwise all removals of unknown outcome stay.
     fn smaller(&self, calls: &[ModelCall<M::Op>]) -> Vec<ModelCall<M::Op>> {
-        let lost: Vec<ModelCall<M::Op>> = calls.iter().filter(|call| self.is_lost(call)).cloned().collect();
-        let is_unsettled = |value: Datum| self.unsettled.contains(&value);
+        let lost: Vec<ModelCall<M::Op>> = calls.iter().filter(|call| is_lost(self.model, call)).cloned().collect();
+        let Some(unsettled) = self.unsettled(calls) else { return calls.to_vec() };
+        let is_unsettled = |value: Datum| unsettled.contains(&value);
         let is_open = |call: &ModelCall<M::Op>| put(self.model.container(&call.op)).is_some_and(is_unsettled);
         let pieces = self.pieces(calls);
         let settled = pieces.iter().filter(|piece| !piece.iter().any(is_open)).cloned().collect();
