@@ -1,5 +1,6 @@
 //! The result of a run in one short sentence: the anomaly, the node that showed it, and the faults of that time.
 
+use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::history::{Effect, Event, Kind};
 use grudge_checkers::transactions::Class;
 use grudge_checkers::verdict::{Verdict, Witness};
@@ -190,12 +191,7 @@ pub(super) fn named_anomaly(record: &CheckRecord) -> Option<String> {
         return Some(format!("{} ({anomaly})", class.title()));
     }
 
-    match anomaly.as_str() {
-        "lost" => Some("lost write".to_owned()),
-        "stale" => Some("stale read".to_owned()),
-        "phantom" => Some("phantom value".to_owned()),
-        _ => record.detail.clone(),
-    }
+    ReadAnomaly::named(&anomaly).map(|anomaly| anomaly.name().to_owned()).or_else(|| record.detail.clone())
 }
 
 /// Removes the date and the process number with which a log line begins.
