@@ -12,6 +12,8 @@ It prints a table in Markdown, and exits with 1 if a failure was not explained o
 from __future__ import annotations
 
 import argparse
+import json
+import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -68,7 +70,8 @@ def measure(options: argparse.Namespace, name: str) -> Outcome | str:
     if original is None:
         return "no run has failed"
 
-    explanation = grudge_json(options.grudge, "explain", original, "--budget", options.budget, "--jobs", "1") or {}
+    explain = [options.grudge, "--quiet", "explain", original, "--budget", options.budget, "--jobs", "1", "--json"]
+    explanation = json.loads(subprocess.run(explain, capture_output=True, check=False).stdout or "{}")
     needs = explanation.get("needs", explanation)
     if "test" not in needs:
         return "no faults were named"
