@@ -288,7 +288,7 @@ lint: fmt clippy alone lean doc ruff mypy
 PYTHON_PACKAGE := harness/python/grudge harness/testbed/src/system/compose/plan.py
 
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
+	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
