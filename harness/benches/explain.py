@@ -21,7 +21,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from shrink import REAL_REPETITIONS, newest_run, real_failure, results_of, simulated_failure
+from shrink import (
+    REAL_REPETITIONS,
+    newest_run,
+    real_failure,
+    results_of,
+    simulated_failure,
+)
 from triage import HARNESS, grudge_json, is_failure
 
 # Rows with a script, which fail both in simulation and on real processes.
