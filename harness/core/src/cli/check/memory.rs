@@ -11,6 +11,10 @@ use procfs::process::Process;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 
+/// Resource limits also count memory that is only reserved. A list that grows needs three times its size for a moment,
+/// and the allocator may still hold its earlier copies.
+const RESERVED_PER_RESIDENT: u64 = 5;
+
 /// The bytes that a check may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MemoryBudget {
@@ -45,9 +49,9 @@ fn room_of_process() -> Option<u64> {
     let statm = process.as_ref().and_then(|process| process.statm().ok());
     let program = statm.map_or(0, |statm| statm.size.saturating_sub(statm.data) * procfs::page_size());
 
-    // These limits also count memory that is only reserved, as by threads and by lists that may still grow.
     let of_addresses = soft_limit(Resource::RLIMIT_AS).map(|limit| limit.saturating_sub(program));
-    let reservable = of_addresses.into_iter().chain(soft_limit(Resource::RLIMIT_DATA)).min().map(|bytes| bytes / 2);
+    let reservable = of_addresses.into_iter().chain(soft_limit(Resource::RLIMIT_DATA)).min();
+    let reservable = reservable.map(|bytes| bytes / RESERVED_PER_RESIDENT);
 
     let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let of_group = cgroup_limit(Path::new(CGROUPS), &groups).map(|limit| limit / 5 * 4);
