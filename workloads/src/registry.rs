@@ -199,8 +199,9 @@ pub fn find(name: &str, binding: impl Into<ClientBinding>, options: &Options) ->
     }
 
     // The versions of other client programs are checked too, but nothing is known of their promise. Those of Redis are
-    // fencing tokens.
-    if promise.is_some() || binding.protocol().is_none() {
+    // fencing tokens, and the model of a whole API checks its versions itself.
+    let is_whole_api = matches!(source, Source::Listed(info) if info.whole_api().is_some());
+    if (promise.is_some() || binding.protocol().is_none()) && !is_whole_api {
         let versions = integrity::versions(promise);
         checks.push(if options.max_loss.is_some() { versions.excused_by_faults() } else { versions });
     }
