@@ -8,10 +8,21 @@ from types import FrameType
 from .checks import Violation
 
 LIBRARIES = (os.path.dirname(__file__) + os.sep, os.path.dirname(os.__file__) + os.sep, "<")
+PACKAGE_FOLDERS = {"site-packages", "dist-packages"}
 
 
-def is_own_assertion(error: BaseException) -> bool:
-    """Returns True if the test has found an answer wrong. An assertion inside a library only says that this is broken."""
+def own_assertion(error: BaseException) -> BaseException | None:
+    """Returns the exception by which the test has found an answer wrong: this one, or one of its group."""
+    if _is_own_assertion(error):
+        return error
+
+    members = getattr(error, "exceptions", ())
+    found = (own_assertion(member) for member in members) if isinstance(members, tuple) else ()
+    return next((assertion for assertion in found if assertion is not None), None)
+
+
+def _is_own_assertion(error: BaseException) -> bool:
+    """An assertion inside a library only says that the library is broken."""
     if isinstance(error, Violation):
         return True
     if not isinstance(error, AssertionError):
@@ -52,7 +63,7 @@ def describe_exception(error: BaseException) -> str:
 
 
 def _is_of_library(filename: str) -> bool:
-    return filename.startswith(LIBRARIES) or "-packages" in filename
+    return filename.startswith(LIBRARIES) or not PACKAGE_FOLDERS.isdisjoint(filename.split(os.sep))
 
 
 def _asserts_for_its_caller(frame: FrameType) -> bool:

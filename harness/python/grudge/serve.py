@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Collection
 from typing import Any
 
-from .assertions import describe_exception, is_own_assertion, violation_of
+from .assertions import describe_exception, own_assertion, violation_of
 from .checks import Call, History, Illegal, Operation, Undecided, Violation
 from .client import Client, Fail, Info, Node
 from .generators import Dice, Gen, Op, Script, encode
@@ -93,7 +93,7 @@ class Worker:
         """Returns True if an exception says something about the system, and is no mistake of the test."""
         # A catch-all among the `errors` is meant for libraries, and must not swallow the test's own assertions.
         is_listed = isinstance(self.client.errors, tuple) and type(error) in self.client.errors
-        if is_own_assertion(error) and not is_listed:
+        if own_assertion(error) is not None and not is_listed:
             return False
         if isinstance(error, (Fail, Info, self.client.errors)):
             return True
@@ -202,11 +202,11 @@ class Planner:
             del self.scripts[seed]
             return {"operations": []}
         except Exception as error:
-            if not is_own_assertion(error):
+            if (assertion := own_assertion(error)) is None:
                 raise
 
             del self.scripts[seed]
-            return {"operations": [], "violation": violation_of(error)}
+            return {"operations": [], "violation": violation_of(assertion)}
         return {"operations": [encode(op)]}
 
     def step(self, request: Message) -> Message:
@@ -272,6 +272,11 @@ def load(target: str) -> Plan:
 
 
 def main(target: str) -> None:
+    # An interpreter that optimizes leaves out every `assert`, and the test would pass whatever happens.
+    if sys.flags.optimize:
+        os.environ.pop("PYTHONOPTIMIZE", None)
+        os.execv(sys.executable, [sys.executable, os.path.join(os.path.dirname(__file__), "__main__.py"), target])
+
     # What the test prints must not pass for an answer, and its child processes must not read the requests.
     requests = os.fdopen(os.dup(0), "rb")
     answers = os.fdopen(os.dup(1), "wb")
@@ -318,7 +323,7 @@ def report(error: BaseException, role: Worker | Planner | None) -> Message:
     sys.excepthook(type(error), error, error.__traceback__)
     print(describe_exception(error), flush=True)
 
-    if is_own_assertion(error):
-        answer = {"type": "info", "error": "assertion-failed", "violation": violation_of(error)}
+    if (assertion := own_assertion(error)) is not None:
+        answer = {"type": "info", "error": "assertion-failed", "violation": violation_of(assertion)}
         return {**answer, "exchanges": getattr(getattr(role, "client", None), "exchanges", [])}
     return {"type": "info", "error": "client-exception"}

@@ -44,7 +44,7 @@ pub enum ErrorKind {
     Unreadable,
     /// The client or the system does not have this operation.
     Unsupported,
-    /// The client program has failed by itself.
+    /// The client program has failed by itself, or has not accepted the answer.
     #[serde(skip_deserializing)]
     OfClient,
     /// The node has answered with an error, or has closed the connection.
@@ -101,10 +101,10 @@ impl ErrorKind {
     /// Returns the kind of an error to which the protocol of clients gives a meaning.
     #[must_use]
     pub fn of_reserved_word(error: &str) -> Option<ErrorKind> {
-        use of_program::{DIED, EXCEPTION, GARBAGE, GONE, MISSING, STUCK};
+        use of_program::{ASSERTION, DIED, EXCEPTION, GARBAGE, GONE, MISSING, STUCK};
 
         match error {
-            DIED | GONE | GARBAGE | EXCEPTION | STUCK | MISSING => Some(ErrorKind::OfClient),
+            DIED | GONE | GARBAGE | EXCEPTION | STUCK | MISSING | ASSERTION => Some(ErrorKind::OfClient),
             // The second is ZooKeeper's name for it.
             UNSUPPORTED | "unimplemented" => Some(ErrorKind::Unsupported),
             // These two may go on to say what was wrong.

@@ -53,6 +53,21 @@ class WithUnittest(Counter):
         unittest.TestCase().assertLess(super().invoke(op), 5)
 
 
+class Grouping(Counter):
+    def invoke(self, op):
+        try:
+            assert super().invoke(op) < 5
+        except AssertionError as failure:
+            raise TaskFailures(failure) from None
+
+
+class TaskFailures(Exception):
+    """Stands for `ExceptionGroup`, which Python 3.10 lacks."""
+
+    def __init__(self, *exceptions):
+        self.exceptions = exceptions
+
+
 class WithBrokenLibrary(Counter):
     def invoke(self, op):
         if super().invoke(op) == 5:
@@ -92,6 +107,7 @@ caching = offline._replace(client=Caching)
 
 asserting = adding._replace(client=Asserting)
 with_unittest = adding._replace(client=WithUnittest)
+grouping = adding._replace(client=Grouping)
 with_broken_library = adding._replace(client=WithBrokenLibrary)
 scripted = adding._replace(main=Gen.script(counting))
 

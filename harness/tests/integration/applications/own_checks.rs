@@ -47,6 +47,11 @@ fn an_assertion_of_unittest_counts_like_an_assert() {
 }
 
 #[test]
+fn an_assertion_in_a_group_of_exceptions_is_a_violation() {
+    expect("grouping", "none", 1, &["test assertions: invalid", "assert super().invoke(op) < 5"]);
+}
+
+#[test]
 fn an_assertion_inside_a_library_is_no_violation() {
     expect("with_broken_library", "none", 2, &["clients: unknown"]);
 }
