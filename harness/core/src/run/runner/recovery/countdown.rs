@@ -1,8 +1,10 @@
-//! The backlog that a client waits for. It declares one by an error that begins with its length: `50 pending`.
+//! The backlog that a client waits for. It declares one by an error that is a count, such as `50 pending`.
 //!
 //! Clients of earlier releases could have the number anywhere in their error. The phase still waits while any number
-//! falls, since that only costs time. But such a number may as well be the lifetime of a token, so it excuses nothing.
+//! falls, since that only costs time. But one in a sentence may as well be the lifetime of a token, so it excuses nothing.
 
+/// The most words that may label a count which comes after them, as in `jobs left: 50`.
+const MAX_LABEL_WORDS: usize = 2;
 /// The most numbers of an error that are watched.
 const MAX_NUMBERS: usize = 8;
 
@@ -26,7 +28,7 @@ pub(super) struct Countdown {
 impl Countdown {
     /// Takes the next error, and returns true if one of its numbers is lower than ever before.
     pub(super) fn advance(&mut self, error: &str) -> bool {
-        let length: Option<u64> = error.split_once(' ').and_then(|(first, _)| first.parse().ok());
+        let length = declared_length(error);
         self.first_length = self.first_length.or(length);
 
         let is_shorter = |length: &u64| self.lowest.first().is_some_and(|lowest| length < lowest);
@@ -54,6 +56,15 @@ impl Countdown {
     }
 }
 
+/// Returns the number with which an error begins, or with which it ends after a label.
+fn declared_length(error: &str) -> Option<u64> {
+    let words: Vec<&str> = error.split([' ', ':', '=']).filter(|word| !word.is_empty()).collect();
+    let [first, .., last] = words[..] else { return None };
+
+    let is_label = words.len() <= MAX_LABEL_WORDS + 1;
+    first.parse().ok().or(last.parse().ok().filter(|_| is_label))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,7 +80,9 @@ mod tests {
     #[test]
     fn a_backlog_may_grow_for_a_moment() {
         let shrunk = Some(Backlog { from: 9, to: 5 });
-        assert_eq!(follow("NUMBER pending", &[9, 8, 8, 7, 6, 7, 5]), (vec![1, 3, 4, 6], shrunk));
+        for form in ["NUMBER pending", "NUMBER jobs are still to do", "pending: NUMBER", "jobs left=NUMBER"] {
+            assert_eq!(follow(form, &[9, 8, 8, 7, 6, 7, 5]), (vec![1, 3, 4, 6], shrunk), "{form}");
+        }
     }
 
     #[test]

@@ -13,12 +13,13 @@ use grudge_workloads::operation::ErrorKind;
 
 use super::{EndedCall, Ending, Speed, limit};
 
-/// The long timeout is at least this multiple of the usual one.
+/// The long timeout is as long as the load can last, since a server may have become much slower than it ever was, and
+/// then has a queue of calls that were given up. It is also at least this multiple of the usual timeout.
 const TIMEOUTS: u32 = 5;
-/// It is never shorter than this.
-const MIN_PATIENCE: Duration = Duration::from_secs(15);
-/// It may grow to this, or to the limit of the phase, for a server that may still have work.
+/// It may grow to this for a server that is likely to have work left.
 const MAX_PATIENCE: Duration = Duration::from_secs(120);
+/// An operation that has never succeeded may take this share of it.
+const LONG_CALL_SHARE: f64 = 0.25;
 /// It is this multiple of the time that such a server may need, since some clients give up early.
 const PATIENCE_MARGIN: f64 = 1.25;
 /// The number of calls that a worker may make while nothing makes progress. One may fail by chance, as a compare-and-set
@@ -28,11 +29,11 @@ const MAX_CALLS_IN_VAIN: u32 = 4;
 const MAX_ROUNDS: u32 = 2;
 
 fn usual_patience(recovery: Duration, timeout: Duration) -> Duration {
-    recovery.max(timeout * TIMEOUTS).max(MIN_PATIENCE)
+    limit(recovery).max(timeout * TIMEOUTS)
 }
 
 fn most_patience(recovery: Duration, timeout: Duration) -> Duration {
-    usual_patience(recovery, timeout).max(limit(recovery)).max(MAX_PATIENCE)
+    usual_patience(recovery, timeout).max(MAX_PATIENCE)
 }
 
 /// Returns the longest time that a probe can take.
@@ -70,9 +71,9 @@ impl Probe {
     pub(crate) fn new(now: Duration, recovery: Duration, timeout: Duration, speed: &Speed, is_failing: bool) -> Probe {
         let start = now + timeout.min(recovery / 4);
         let usual = usual_patience(recovery, timeout);
-        let needed = speed.time_to_answer(start, timeout, usual);
+        let needed = speed.time_to_answer(start, timeout, usual.mul_f64(LONG_CALL_SHARE));
 
-        // If no wait can be long enough, a longer one proves nothing either.
+        // If no wait can be long enough, a longer one than usual proves nothing either.
         let can_wait = needed <= most_patience(recovery, timeout).div_f64(PATIENCE_MARGIN);
         let patience = if can_wait { needed.mul_f64(PATIENCE_MARGIN).max(usual) } else { usual };
 

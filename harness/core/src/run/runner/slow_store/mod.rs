@@ -1,5 +1,6 @@
 //! A correct store in memory whose calls take a given time, for tests of the real workloads under a simulated clock.
 
+mod disguise;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

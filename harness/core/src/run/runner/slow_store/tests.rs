@@ -15,8 +15,12 @@ use grudge_workloads::check::Doubt;
 use grudge_workloads::client::{Connect, Target};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::registry;
-use grudge_workloads::workload::{DEFAULT_RECOVERY, Options};
+use grudge_workloads::workload::{DEFAULT_RECOVERY, Options, Workload};
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
+use super::disguise::Disguise;
 use super::{Damage, Service, SlowClients, SlowStore};
 use crate::run::runner::caveats::{NO_FAILOVER, Warning};
 use crate::run::runner::{Run, RunResult, recovery};
@@ -55,6 +59,10 @@ const USUAL: Case = Case {
 
 impl Case {
     async fn run(self) -> RunResult {
+        self.run_changed(|workload| workload).await
+    }
+
+    async fn run_changed(self, change: impl FnOnce(Workload) -> Workload) -> RunResult {
         let store = SlowStore::new(Duration::from_millis(self.millis), self.service, self.damage);
         let has_sets = self.workload.starts_with("set");
         let clients: Arc<dyn Connect> = Arc::new(SlowClients { store: store.clone(), has_sets });
@@ -68,15 +76,17 @@ impl Case {
             ..Options::default()
         };
 
-        let binding = ClientBinding::External(vec![self.workload.to_owned()], Arc::clone(&clients));
+        let binding = ClientBinding::External(vec![self.workload.to_owned()], clients);
+        let workload = change(registry::find(self.workload, binding, &options).expect("the workload exists"));
+
         let script: toml::Table = format!("steps = [{}]", self.steps).parse().expect("a script");
         let script: Vec<Step> = script["steps"].clone().try_into().expect("steps");
         let target = |node| Target::new(node, ([127, 0, 0, 1], 1).into(), Duration::from_secs(2));
         let folder = tempfile::tempdir().expect("a temporary folder");
 
         let run = Run {
-            workload: registry::find(self.workload, binding, &options).expect("the workload exists"),
-            clients: Clients::Tasks(clients),
+            clients: Clients::Tasks(Arc::clone(&workload.connect)),
+            workload,
             targets: NODES.map(target).into(),
             roaming: false,
             concurrency: self.workers,
@@ -161,7 +171,11 @@ async fn a_store_that_stays_damaged_is_invalid_however_slow_it_is() {
             let ran = case.run().await;
             let liveness = verdict(&ran, "liveness");
             assert!(matches!(liveness, Verdict::Invalid { .. }), "{case:?}, seed {SEED}: {liveness}");
-            assert!(length(&ran) < TIME + 4 * DEFAULT_RECOVERY, "{case:?}, seed {SEED}: {:?}", length(&ran));
+            assert!(
+                length(&ran) < TIME + 2 * DEFAULT_RECOVERY + 2 * recovery::limit(DEFAULT_RECOVERY),
+                "{case:?}, seed {SEED}: {:?}",
+                length(&ran)
+            );
         }
     }
 }
@@ -189,6 +203,17 @@ async fn timeouts_that_a_correct_store_can_cause_are_explained() {
                 service: Service::OneConnection,
                 millis: 1,
                 damage: Some(Damage::SlowedTo(3)),
+                steps: KILL,
+                ..USUAL
+            },
+            Doubt::Slow,
+        ),
+        (
+            Case {
+                service: Service::OneCallAtATime,
+                millis: 1,
+                workers: 2,
+                damage: Some(Damage::SlowedTo(5)),
                 steps: KILL,
                 ..USUAL
             },
@@ -241,6 +266,31 @@ async fn a_dead_store_is_invalid_in_any_words() {
         let ran = Case { millis: 1, damage: Some(Damage::RefusesWith(words)), steps: KILL, ..USUAL }.run().await;
         let liveness = verdict(&ran, "liveness");
         assert!(matches!(liveness, Verdict::Invalid { .. }), "{words}, seed {SEED}: {liveness}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_of_operations_and_words_of_errors_change_no_verdict_of_the_harness() {
+    use Damage::{AllHangs, OneKeyHangs, SecondNodeRefuses, SlowedTo, WritesAreRefused, WritesHang};
+
+    let workloads = ["register", "register-eventual", "set", "set-eventual", "queue-at-least-once", "list-append"];
+    let damages = [AllHangs, OneKeyHangs, SecondNodeRefuses, SlowedTo(3), WritesAreRefused, WritesHang];
+    let of_harness = |ran: RunResult| {
+        let checks = ["liveness", "faults", "completeness"];
+        let records = checks.map(|check| ran.judgements.iter().find(|record| record.checker == check));
+        records.map(|record| record.map(|record| (record.verdict.name(), record.doubt)))
+    };
+
+    for seed in 0..grudge_testing::scaled(12, 300) {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let workload = workloads.choose(&mut rng).expect("there are some");
+        let damage = damages.choose(&mut rng).copied().filter(|_| rng.random_ratio(5, 6));
+        let steps = if rng.random() { KILL } else { PAUSE };
+        let case = Case { workload, millis: 30, workers: 4, damage, steps, ..USUAL };
+
+        let disguise = Disguise::draw(seed);
+        let disguised = of_harness(case.run_changed(|workload| disguise.of_workload(workload)).await);
+        assert_eq!(disguised, of_harness(case.run().await), "seed {seed}: {case:?}, {disguise:?}");
     }
 }
 
