@@ -20,7 +20,7 @@ pub fn demand(
     request: &LogRequest,
 ) -> Option<Choice> {
     if let Some(file) = files.first().filter(|_| reading.keyed != Some(true)) {
-        judged.assumed.extend(Survey::of(*file, &reading.mapping).assumed_key(&reading.mapping));
+        judged.assumed.extend(Survey::of(*file, &reading.mapping).assumed_key(files, &reading.mapping));
     }
 
     // Nothing has been claimed, and what was assumed already names the options.

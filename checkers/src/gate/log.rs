@@ -9,7 +9,7 @@ use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged};
 use crate::checker::Checker;
 use crate::guess::Guess;
 use crate::history::log::OperationLog;
-use crate::history::{Event, Kind};
+use crate::history::{Action, Event, Kind, is_false};
 use crate::log_check::LogRequest;
 use crate::model::Named;
 
@@ -81,19 +81,32 @@ fn fill(log: &mut OperationLog, filling: &Filling<'_>) {
 fn fail_refusals(log: &mut OperationLog, criterion: &Criterion, stated: &Assumptions) -> RefusalTally {
     let mut refusals = Refusals::new(criterion, stated);
     let ops = log.ops_with_false();
-    let mut event = Event::empty();
+    let is_element = ops.iter().any(|op| has_found_false(&log.events_of(*op)[1]));
+    let [mut call, mut completion] = [Event::empty(), Event::empty()];
 
     // Rows have no order, so the first round only finds out whether `false` was stored.
     for is_last_round in [false, true] {
         refusals.tally = RefusalTally::default();
         for &op in &ops {
-            log.fill(op, false, &mut event);
-            refusals.push(&event);
-            log.fill(op, true, &mut event);
-            if refusals.push(&event) && is_last_round {
+            log.fill(op, false, &mut call);
+            log.fill(op, true, &mut completion);
+
+            let mut is_refusal = !is_element && log.has_one_value(op) && refusals.push_row(&completion);
+            if !is_refusal {
+                refusals.push(&call);
+                is_refusal = refusals.push(&completion);
+            }
+
+            if is_refusal && is_last_round {
                 log.set_outcome(op, Kind::Fail);
             }
         }
     }
     refusals.tally
+}
+
+/// Returns true if an operation has returned `false` as an element of a set or a container.
+fn has_found_false(completion: &Event) -> bool {
+    let elements = completion.value.as_array().map_or(std::slice::from_ref(&completion.value), Vec::as_slice);
+    Action::of(&completion.f).is_some_and(Action::finds_data) && elements.iter().any(is_false)
 }

@@ -5,11 +5,13 @@
 //! * as the answer of an operation that only reads, or of one for which the [`Profile`] declares that,
 //! * as the answer of an update that only repeats its argument,
 //! * as what was taken out of a container, if it was put in.
+//!
+//! A refusal is [in doubt](RefusalTally::has_doubt) where `false` may as well tell what the update has found.
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::{Assumptions, Criterion, FalseAnswers, Profile};
+use super::{Assumptions, Criterion, FalseAnswers, ObjectKind, Profile};
 use crate::history::{Action, Event, Kind, Process, is_false};
 
 /// Finds the refusals among events, which it takes in their order.
@@ -19,6 +21,8 @@ pub(super) struct Refusals {
     /// The pending updates whose answer `false` may be data.
     pending: FxHashMap<Process, Argument>,
     has_stored_false: bool,
+    /// True if a register may hold `false` from the start, or from a `cas`.
+    may_hold_false: bool,
     pub(super) tally: RefusalTally,
 }
 
@@ -26,7 +30,7 @@ pub(super) struct Refusals {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RefusalTally {
     pub(super) count: usize,
-    /// True if one of them may as well be a success that has returned a value of its object.
+    /// True if one of them may as well be a success: `false` may be an old value, "empty" or "already there".
     pub(super) has_doubt: bool,
 }
 
@@ -55,12 +59,20 @@ impl Refusals {
     pub(super) fn new(criterion: &Criterion, assumptions: &Assumptions) -> Refusals {
         // A model of the user gets every answer, and decides by itself what that means.
         let stated = if criterion.checker().is_some() { assumptions.false_answers } else { Some(FalseAnswers::Value) };
-        Refusals::by_profile(criterion.profile(), stated)
+        let may_hold_false = assumptions.has_unknown_initial || assumptions.initial.as_ref().is_some_and(is_false);
+        Refusals { may_hold_false, ..Refusals::by_profile(criterion.profile(), stated) }
     }
 
     pub(super) fn by_profile(profile: Profile, stated: Option<FalseAnswers>) -> Refusals {
         let pending = FxHashMap::default();
-        Refusals { profile, stated, pending, has_stored_false: false, tally: RefusalTally::default() }
+        Refusals {
+            profile,
+            stated,
+            pending,
+            has_stored_false: false,
+            may_hold_false: false,
+            tally: RefusalTally::default(),
+        }
     }
 
     /// Takes the next event, and returns true if it is a refusal.
@@ -80,10 +92,26 @@ impl Refusals {
         is_refusal
     }
 
+    /// Takes an operation whose row has one value for both argument and answer, and returns true if it is a refusal.
+    ///
+    /// The `false` of an insertion may be either, so this is only for histories in which nobody has found that element.
+    pub(super) fn push_row(&mut self, completion: &Event) -> bool {
+        let is_refusal = self.stated != Some(FalseAnswers::Value)
+            && matches!(self.profile.objects, ObjectKind::Containers | ObjectKind::GrowingSets)
+            && matches!(Action::of(&completion.f), Some(Action::Insert | Action::Add))
+            && completion.kind == Kind::Ok
+            && is_false(&completion.value);
+
+        self.tally.count += usize::from(is_refusal);
+        self.tally.has_doubt |= is_refusal;
+        is_refusal
+    }
+
     fn remember(&mut self, call: &Event) {
         let Some(argument) = Argument::of(&call.value) else { return };
         if Action::of(&call.f).is_some_and(Action::takes_data) {
             self.has_stored_false |= argument == Argument::False;
+            self.may_hold_false |= is_false(&call.value[1]);
             self.pending.insert(call.process, argument);
         }
     }
@@ -95,17 +123,29 @@ impl Refusals {
             return false;
         }
 
-        match (action, argument) {
-            (Action::Take, _) => !self.has_stored_false,
-            (Action::Overwrite | Action::Swap, Some(Argument::OfBooleans)) => {
-                self.tally.has_doubt |= self.stated.is_none();
-                true
-            }
-            (Action::Swap, _) | (_, None | Some(Argument::OfBooleans)) => true,
-            (_, Some(Argument::Missing | Argument::False)) => {
-                self.has_stored_false = true;
-                false
-            }
+        let is_data = match (action, argument) {
+            (Action::Take, _) => self.has_stored_false,
+            (Action::Swap, _) | (_, None | Some(Argument::OfBooleans)) => false,
+            (_, Some(Argument::Missing | Argument::False)) => true,
+        };
+
+        self.has_stored_false |= is_data;
+        self.tally.has_doubt |= !is_data && self.may_have_found(action, argument);
+        !is_data
+    }
+
+    /// Returns true if the answer `false` may tell what an update has found.
+    fn may_have_found(&self, action: Action, argument: Option<Argument>) -> bool {
+        let is_of_booleans = argument == Some(Argument::OfBooleans);
+        match action {
+            // The old value.
+            Action::Overwrite => is_of_booleans || self.has_stored_false || self.may_hold_false,
+            Action::Swap => is_of_booleans,
+            // An empty container.
+            Action::Take => true,
+            // The element itself.
+            Action::Add => self.profile.objects == ObjectKind::GrowingSets,
+            _ => false,
         }
     }
 }

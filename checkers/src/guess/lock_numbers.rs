@@ -1,15 +1,14 @@
 //! Tells whether the numbers that a lock returns are fencing tokens.
 
-use crate::history::{Event, Kind};
+use std::cmp::Ordering;
 
-/// So many numbers in a row do not grow by chance.
-const CONVINCING_RUN: usize = 10;
+use crate::history::{Event, Kind};
 
 /// What the numbers that `acquire` returns may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NumberMeaning {
     Tokens,
-    /// They never change, or no `release` hands one back.
+    /// They only say that the lock was taken, or no `release` hands them back and they always grow.
     NoTokens,
     /// Tokens, or anything else, such as the id of the holder.
     Open,
@@ -21,25 +20,14 @@ pub(super) enum NumberMeaning {
 #[derive(Clone, Debug, Default)]
 pub(super) struct LockNumbers {
     last: Option<i64>,
-    /// How often the number has grown since it last did not.
-    run: usize,
-    shown: Shown,
+    has_grown: bool,
+    has_repeated: bool,
+    has_fallen: bool,
     has_release: bool,
     is_handed_back: bool,
     has_more_than_bits: bool,
     /// True if a number was recorded as a `version`, too, which says that it orders the holders.
     is_version: bool,
-}
-
-/// The most that the numbers have done.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Shown {
-    #[default]
-    Nothing,
-    Repeated,
-    Grown,
-    Fallen,
-    GrownSteadily,
 }
 
 impl LockNumbers {
@@ -62,23 +50,30 @@ impl LockNumbers {
         self.has_more_than_bits |= !matches!(number, 0 | 1);
         let Some(last) = self.last.replace(number) else { return };
 
-        self.run = if number > last { self.run + 1 } else { 0 };
-        self.shown = self.shown.max(match number.cmp(&last) {
-            _ if self.run + 1 >= CONVINCING_RUN => Shown::GrownSteadily,
-            std::cmp::Ordering::Greater => Shown::Grown,
-            std::cmp::Ordering::Equal => Shown::Repeated,
-            std::cmp::Ordering::Less => Shown::Fallen,
-        });
+        match number.cmp(&last) {
+            Ordering::Greater => self.has_grown = true,
+            Ordering::Equal => self.has_repeated = true,
+            Ordering::Less => self.has_fallen = true,
+        }
     }
 
     pub(super) fn meaning(&self) -> NumberMeaning {
-        match self.shown {
-            _ if self.is_version => NumberMeaning::Tokens,
-            Shown::Fallen if !self.has_more_than_bits => NumberMeaning::Flags,
-            _ if self.has_release && !self.is_handed_back => NumberMeaning::NoTokens,
-            Shown::Repeated => NumberMeaning::NoTokens,
-            Shown::GrownSteadily => NumberMeaning::Tokens,
-            Shown::Nothing | Shown::Grown | Shown::Fallen => NumberMeaning::Open,
+        let is_constant = self.has_repeated && !self.has_grown && !self.has_fallen;
+        let always_grows = !self.has_repeated && !self.has_fallen;
+        let is_never_handed_back = self.has_release && !self.is_handed_back;
+
+        if self.is_version {
+            NumberMeaning::Tokens
+        } else if self.has_fallen && !self.has_more_than_bits {
+            NumberMeaning::Flags
+        } else if is_constant && (is_never_handed_back || !self.has_more_than_bits) {
+            // A status, such as 1 or 200.
+            NumberMeaning::NoTokens
+        } else if always_grows && is_never_handed_back {
+            // As tokens they would be in order, so nothing is missed.
+            NumberMeaning::NoTokens
+        } else {
+            NumberMeaning::Open
         }
     }
 }

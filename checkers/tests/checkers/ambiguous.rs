@@ -72,6 +72,39 @@ fn a_column_that_may_have_keys_needs_a_choice() {
 }
 
 #[test]
+fn a_key_may_come_again_only_in_the_last_row() {
+    let rows = Vec::from_iter((0..500).map(|at| format!("write,k{at},{at}")).chain(["read,k0,0".to_owned()]));
+    for column in ["object", "path"] {
+        let rows = Vec::from_iter(rows.iter().map(String::as_str));
+        assert_says(&format!("f,{column},value"), &rows, "unknown", &format!("but valid with `--map {column}=key`"));
+    }
+}
+
+#[test]
+fn objects_with_one_operation_each_are_keys_but_ids_of_requests_are_not() {
+    let rows = ["acquire,a,", "acquire,b,"];
+    assert_says("f,object,value", &rows, "unknown", "but valid with `--map object=key`");
+    for column in ["id", "request_key", "host", "message"] {
+        assert_says(&format!("f,{column},value"), &rows, "invalid", "");
+    }
+}
+
+#[test]
+fn a_value_of_another_key_does_not_rule_the_keys_out() {
+    let rows = ["write,x,1", "write,y,2", "read,x,2"];
+    for column in ["object", "path"] {
+        assert_says(&format!("f,{column},value"), &rows, "unknown", &format!("but invalid with `--map {column}=key`"));
+    }
+    assert_says("f,target_host,value", &rows, "valid", "");
+}
+
+#[test]
+fn each_column_that_may_have_keys_is_tried() {
+    let rows = ["write,a,x,1", "write,a,y,2", "read,a,x,1", "write,b,z,3", "read,b,z,3"];
+    assert_says("f,item,object,value", &rows, "unknown", "but valid with `--map object=key`");
+}
+
+#[test]
 fn many_values_show_a_column_with_keys_whatever_its_name_is() {
     let round = |at: usize| {
         [("write", 0), ("write", 1), ("read", 0), ("read", 1)].map(|(f, key)| format!("{f},{key},{}", 2 * at + key))
@@ -97,7 +130,7 @@ fn pairs_are_split_only_if_a_read_asks_for_a_key() {
 }
 
 #[test]
-fn a_number_that_never_changes_is_no_fencing_token() {
+fn a_lock_that_always_returns_1_has_no_fencing_tokens() {
     assert_says("f,value", &["acquire,1", "release,1", "acquire,1", "release,1"], "valid", "`--model fenced-mutex`");
     assert_says("f,value", &["acquire,200", "acquire,200"], "invalid", "");
 }
@@ -111,9 +144,25 @@ fn a_few_numbers_of_a_lock_may_be_tokens_or_not() {
 }
 
 #[test]
-fn numbers_that_grow_steadily_are_tokens() {
+fn numbers_that_grow_for_long_may_still_be_ids_of_holders() {
     let rows = Vec::from_iter((1..=12).chain([5]).flat_map(|at| [format!("acquire,{at}"), format!("release,{at}")]));
-    assert_says("f,value", &Vec::from_iter(rows.iter().map(String::as_str)), "invalid", "fencing tokens");
+    let rows = Vec::from_iter(rows.iter().map(String::as_str));
+    assert_says("f,value", &rows, "unknown", "invalid with `--model fenced-mutex`, but valid with `--model mutex`");
+    assert_says("f,value", &rows[..24], "valid", "");
+}
+
+#[test]
+fn a_number_that_two_holders_hand_back_may_be_a_stuck_token() {
+    let rows = ["acquire,7", "release,7", "acquire,7", "release,7"];
+    assert_says("f,value", &rows, "unknown", "invalid with `--model fenced-mutex`");
+}
+
+#[test]
+fn numbers_that_nobody_hands_back_may_be_tokens_that_fall() {
+    let with = |second| ["acquire,200", "release,", second, "release,"];
+    assert_says("f,value", &with("acquire,2"), "unknown", "`--model mutex`");
+    assert_says("f,value", &with("acquire,200"), "valid", "");
+    assert_says("f,value", &with("acquire,201"), "valid", "");
 }
 
 #[test]

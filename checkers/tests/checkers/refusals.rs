@@ -3,6 +3,7 @@
 use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::{self, Assumptions, FalseAnswers, Request, RunGate};
 use grudge_checkers::history::{History, Recording};
+use grudge_checkers::log_check::LogRequest;
 use grudge_checkers::paired::PairedHistory;
 use serde_json::{Value, json};
 
@@ -101,6 +102,53 @@ fn a_cas_of_booleans_may_return_the_old_value() {
 
     request.request.assumptions.false_answers = Some(FalseAnswers::Refusal);
     assert_eq!(agreed(&file, json!({}), &request).judgement.verdict.name(), "invalid");
+}
+
+#[track_caller]
+fn assert_needs_choice(file: &str, request: &LogRequest) {
+    let said = with_assumed(&agreed(file, json!({}), request));
+    assert!(said.starts_with("unknown") && said.contains("with `--false-answers value`"), "{file}: {said}");
+}
+
+#[test]
+fn a_write_may_return_the_false_that_the_register_has_held() {
+    let operations = [update("write", false, true), update("write", 1, false), finds("read", 1)];
+    let mut request = request(None, 0);
+    assert_needs_choice(&log(&operations, "f,argument,result"), &request);
+    assert_verdict("register", &operations[1..], "invalid");
+
+    request.request.assumptions.initial = Some(false.into());
+    assert_needs_choice(&log(&operations[1..], "f,argument,result"), &request);
+}
+
+#[test]
+fn false_may_say_that_a_queue_is_empty() {
+    let operations = [update("enqueue", 1, true), finds("dequeue", false), finds("dequeue", 1)];
+    assert_needs_choice(&log(&operations, "f,argument,result"), &request(None, 0));
+}
+
+#[test]
+fn false_may_say_that_a_set_has_the_element() {
+    let operations = [update("add", 1, true), update("add", 2, false), finds("read", [1])];
+    assert_needs_choice(&log(&operations, "f,argument,result"), &request(Some("set"), 0));
+}
+
+#[test]
+fn the_only_value_of_a_row_may_be_a_refusal_unless_it_is_found() {
+    let request = request(None, 0);
+    assert_needs_choice(&in_turn("f,value", &["enqueue,1", "enqueue,false", "dequeue,1", "dequeue,"]), &request);
+    assert_needs_choice(&in_turn("f,value", &["add,1", "add,false", "read,[1]"]), &request);
+
+    for rows in [["enqueue,false", "dequeue,false"], ["add,false", "read,[false]"], ["write,false", "read,false"]] {
+        let said = with_assumed(&agreed(&in_turn("f,value", &rows), json!({}), &request));
+        assert!(said.starts_with("valid"), "{rows:?}: {said}");
+    }
+}
+
+#[test]
+fn a_call_with_the_argument_false_is_no_refusal_in_a_log_of_events() {
+    let file = "process,type,f,value\n0,invoke,add,false\n0,ok,add,false\n0,invoke,read,\n0,ok,read,[]\n";
+    assert_eq!(agreed(file, json!({}), &request(Some("set"), 0)).judgement.verdict.name(), "invalid");
 }
 
 #[test]

@@ -93,6 +93,12 @@ pub(super) fn relabel(mut bytes: &mut [u8], old: Detail, new: Detail) {
     }
 }
 
+/// Returns true if one value stands for both the argument and the answer.
+pub(super) fn has_one_value(bytes: &[u8]) -> bool {
+    let has = |wanted: &[Detail]| unpack(bytes).any(|(detail, _)| wanted.contains(&detail));
+    has(&[Detail::Value]) && !has(&[Detail::Argument, Detail::Result, Detail::Flag])
+}
+
 /// Sets the packed fields of an event whose type is set, and reuses its memory.
 pub(super) fn fill(bytes: &[u8], event: &mut Event) {
     let is_call = event.kind == Kind::Invoke;

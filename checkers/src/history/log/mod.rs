@@ -216,6 +216,11 @@ impl OperationLog {
         self.ops().filter(|op| has_false(self.store.details(*op))).collect()
     }
 
+    /// Returns true if the row of an operation has one value, which stands for both its argument and its answer.
+    pub(crate) fn has_one_value(&self, op: OpId) -> bool {
+        !self.is_earlier_write(op) && details::has_one_value(self.store.details(op))
+    }
+
     pub(crate) fn notes(&self) -> &[String] {
         &self.notes
     }

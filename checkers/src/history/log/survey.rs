@@ -69,20 +69,21 @@ impl Survey {
     }
 
     /// Says that all operations were taken for those of one object, if a column that was not used may have keys.
-    pub(crate) fn assumed_key(&self, mapping: &Mapping) -> Option<Assumed> {
+    pub(crate) fn assumed_key(&self, files: &[&dyn LogFile], mapping: &Mapping) -> Option<Assumed> {
         let is_declared =
             mapping.only_named_columns || mapping.is_of_foreign_log() || mapping.columns.contains_key(&Field::Key);
         if is_declared || self.has_column(Field::Key) {
             return None;
         }
 
-        let column = &self.columns[proposal::likely_key(self, mapping)?];
-        let statement = format!("all operations are on one object, whatever their `{column}` is");
-        Some(Assumed::in_doubt(
-            &statement,
-            Choice::Without(Field::Key),
-            vec![Choice::Column(column.clone(), Field::Key)],
-        ))
+        let columns = Vec::from_iter(proposal::plausible_keys(self, files, mapping));
+        if columns.is_empty() {
+            return None;
+        }
+
+        let statement = format!("all operations are on one object, whatever their `{}` is", columns.join("` or `"));
+        let others = columns.into_iter().map(|column| Choice::Column(column.to_owned(), Field::Key));
+        Some(Assumed::in_doubt(&statement, Choice::Without(Field::Key), others.collect()))
     }
 
     /// Returns a proposal with its one time taken for the end, if the rows have not shown that to be the start.

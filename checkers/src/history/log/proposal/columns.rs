@@ -27,11 +27,13 @@ const NAMES: [(Field, &[&str]); 10] = [
     (Field::Value, &["value", "body", "etag"]),
 ];
 
-/// Whole names of columns that often have keys. As parts of names they say nothing: `hostname`, `request_id`.
-const NAMES_OF_KEYS: [&str; 18] = [
-    "k", "obj", "id", "name", "item", "entity", "register", "reg", "variable", "var", "cell", "slot", "row",
-    "document", "account", "lock", "queue", "counter",
+/// Whole names of columns that name an object. As parts of names they say little: `item_count`, `queue_time`.
+const NAMES_OF_OBJECTS: [&str; 15] = [
+    "k", "object", "obj", "resource", "item", "entity", "register", "reg", "variable", "var", "cell", "document",
+    "account", "lock", "queue",
 ];
+/// Whole names of columns that may as well name or number the calls.
+const VAGUE_NAMES_OF_KEYS: [&str; 5] = ["id", "name", "slot", "row", "counter"];
 
 /// Parts of the names of columns that describe a body, and do not have it.
 const NO_VALUES: [&str; 9] = ["bytes", "size", "length", "flag", "code", "status", "time", "duration", "type"];
@@ -86,8 +88,17 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
 /// Returns true if a column has a name that those of this field usually have.
 pub(super) fn is_named_like(column: &str, field: Field) -> bool {
     let parts = NAMES.iter().filter(|(other, _)| *other == field).flat_map(|(_, parts)| parts.iter());
-    let is_whole_name = || NAMES_OF_KEYS.iter().any(|name| name.eq_ignore_ascii_case(column.trim()));
+    let is_whole_name = || names_objects(column) || is_one_of(column, &VAGUE_NAMES_OF_KEYS);
     parts.copied().any(|part| has_part(column, part)) || field == Field::Key && is_whole_name()
+}
+
+/// Returns true if its name alone says that a column tells which object a call is for.
+pub(super) fn names_objects(column: &str) -> bool {
+    is_one_of(column, &NAMES_OF_OBJECTS)
+}
+
+fn is_one_of(column: &str, names: &[&str]) -> bool {
+    names.iter().any(|name| name.eq_ignore_ascii_case(column.trim()))
 }
 
 /// Returns true if its name says that a column tells who has made a call, or describes a body.

@@ -1,14 +1,18 @@
-//! Finds an unused column that may name the objects of a file that has no keys.
+//! Finds the unused columns that may name the objects of files that have no keys.
 //!
-//! Its name or its cells have to suggest that. Any column at all would split a history into parts with other verdicts.
+//! The name or the cells of a column have to suggest that. Any column at all would split a history into parts with other verdicts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::ops::ControlFlow;
 
+use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde_json::Value;
 
 use super::columns;
 use crate::history::log::mapping::{Field, Mapping};
 use crate::history::log::survey::Survey;
+use crate::history::log::table::{self, Extent, LogFile};
 use crate::history::{Action, text};
 
 /// So many different values, each found only under a label with which it was written, are no coincidence.
@@ -17,39 +21,97 @@ const CONVINCING_VALUES: usize = 16;
 /// The operations that have the same cell in a column.
 #[derive(Default)]
 struct Group {
-    operations: BTreeSet<String>,
     written: BTreeSet<String>,
     found: BTreeSet<String>,
 }
 
-/// Returns the place of such a column.
-pub(in crate::history::log) fn likely_key(survey: &Survey, mapping: &Mapping) -> Option<usize> {
+/// Returns the names of such columns. The survey is that of the first file.
+pub(in crate::history::log) fn plausible_keys<'s>(
+    survey: &'s Survey,
+    files: &[&dyn LogFile],
+    mapping: &Mapping,
+) -> BTreeSet<&'s str> {
     let lone_id = survey.binding.get(Field::Id).filter(|_| !survey.has_column(Field::After));
-    let mut candidates = Vec::from_iter(survey.binding.unused.iter().copied().chain(lone_id));
+    let mut plausible = BTreeSet::new();
+    let mut named = Vec::new();
 
-    // The order of the columns must not decide.
-    candidates.sort_by_key(|at| (!columns::is_named_like(&survey.columns[*at], Field::Key), &survey.columns[*at]));
-    candidates.into_iter().find(|at| may_be_key(&survey.columns[*at], &groups(survey, mapping, *at)))
+    for at in survey.binding.unused.iter().copied().chain(lone_id) {
+        let name = survey.columns[at].as_str();
+        if columns::is_of_client_or_body(name) {
+            // Replicas that never exchange their writes look just like keys.
+            continue;
+        }
+
+        if columns::is_named_like(name, Field::Key) {
+            named.push(NamedColumn::new(name));
+        } else if behaves_like_keys(&groups(survey, mapping, at)) {
+            plausible.insert(name);
+        }
+    }
+
+    if let Some(f) = survey.binding.get(Field::F) {
+        files.iter().for_each(|file| read_labels(*file, mapping, &survey.columns[f], &mut named));
+    }
+    plausible.extend(named.iter().filter(|column| column.is_plausible()).map(|column| column.name));
+    plausible
 }
 
-fn may_be_key(name: &str, groups: &BTreeMap<&str, Group>) -> bool {
-    if groups.len() < 2 || groups.values().all(|group| group.operations.len() < 2) {
-        return false;
+/// A column whose name suggests keys, and what its cells have shown so far.
+struct NamedColumn<'s> {
+    name: &'s str,
+    names_objects: bool,
+    /// The first operation with each label, both as hashes.
+    first_operations: FxHashMap<u64, u64>,
+    /// True if operations of two kinds have the same label, unlike the id of a request or the path of an endpoint.
+    has_shared_label: bool,
+}
+
+impl<'s> NamedColumn<'s> {
+    fn new(name: &'s str) -> Self {
+        let names_objects = columns::names_objects(name);
+        NamedColumn { name, names_objects, first_operations: FxHashMap::default(), has_shared_label: false }
     }
 
+    fn push(&mut self, label: &str, operation: &str) {
+        if !label.is_empty() && !operation.is_empty() {
+            let [label, operation] = [label, operation].map(|cell| FxBuildHasher.hash_one(cell));
+            self.has_shared_label |= *self.first_operations.entry(label).or_insert(operation) != operation;
+        }
+    }
+
+    fn is_plausible(&self) -> bool {
+        self.first_operations.len() > 1 && (self.names_objects || self.has_shared_label)
+    }
+}
+
+/// Reads a file until all these columns are plausible. A key may come again only in the last row.
+fn read_labels(file: &dyn LogFile, mapping: &Mapping, f: &str, named: &mut [NamedColumn<'_>]) {
+    if named.iter().all(NamedColumn::is_plausible) {
+        return;
+    }
+
+    // The check itself has reported any error.
+    let _ = table::read(file, mapping, Extent::Whole { keyed: Some(false) }, &mut |row| {
+        let cell = |name: &str| row.columns.get_index_of(name).map(|at| row.text(at)).unwrap_or_default();
+        let written = cell(f);
+        let operation = mapping.operation(&written).map_or(&*written, |(_, name)| name);
+
+        for column in named.iter_mut().filter(|column| !column.is_plausible()) {
+            column.push(&cell(column.name), operation);
+        }
+        Ok(if named.iter().all(NamedColumn::is_plausible) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    });
+}
+
+fn behaves_like_keys(groups: &BTreeMap<&str, Group>) -> bool {
     let all_written = BTreeSet::from_iter(groups.values().flat_map(|group| &group.written));
     let own: usize = groups.values().map(|group| group.found.intersection(&group.written).count()).sum();
-    let strays = groups.values().flat_map(|group| group.found.difference(&group.written));
-    let strays = strays.filter(|value| all_written.contains(value)).count();
+    let mut strays = groups.values().flat_map(|group| group.found.difference(&group.written));
+    let has_strays = strays.any(|value| all_written.contains(value));
 
-    if columns::is_named_like(name, Field::Key) {
-        return strays <= own;
-    }
-
-    // A label with only one value may be a property of that value, such as its hash. And replicas that never exchange
-    // their writes look just like keys.
+    // A label with only one value may be a property of that value, such as its hash.
     let has_changing_value = groups.values().filter(|group| group.found.len() > 1).count() > 1;
-    strays == 0 && own >= CONVINCING_VALUES && has_changing_value && !columns::is_of_client_or_body(name)
+    !has_strays && own >= CONVINCING_VALUES && has_changing_value
 }
 
 fn groups<'s>(survey: &'s Survey, mapping: &Mapping, at: usize) -> BTreeMap<&'s str, Group> {
@@ -67,7 +129,6 @@ fn groups<'s>(survey: &'s Survey, mapping: &Mapping, at: usize) -> BTreeMap<&'s 
 
         let name = mapping.operation(written).map_or(written, |(_, name)| name);
         let group = groups.entry(label).or_default();
-        group.operations.insert(name.to_owned());
 
         match Action::of(name) {
             Some(Action::Overwrite | Action::Insert) => group.written.extend(shown(&parsed(argument))),
