@@ -128,6 +128,9 @@ fn the_vocabulary_has_the_checks_of_every_workload() {
 #[test]
 fn the_vocabulary_has_the_anomalies_that_the_sources_spell_out() {
     const BEGINNINGS: [&str; 5] = ["invalid(Some(\"", "detailed(\"", "::Anomaly(\"", "::Detail(\"", " anomaly: \""];
+    // An open check takes every name, so it has no family.
+    const OF_OPEN_CHECKS: [&str; 1] = ["failed assertion"];
+
     let listed: Vec<&str> = FAMILIES.iter().flat_map(|family| family.anomalies).copied().collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
 
@@ -138,7 +141,8 @@ fn the_vocabulary_has_the_anomalies_that_the_sources_spell_out() {
 
             for anomaly in BEGINNINGS.iter().flat_map(|beginning| code.split(beginning).skip(1)) {
                 let anomaly = anomaly.split('"').next().unwrap_or_default();
-                assert!(listed.contains(&anomaly), "add `{anomaly}` of {}", file.display());
+                let is_known = listed.contains(&anomaly) || OF_OPEN_CHECKS.contains(&anomaly);
+                assert!(is_known, "add `{anomaly}` of {}", file.display());
             }
         }
     }
