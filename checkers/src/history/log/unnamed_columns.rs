@@ -22,10 +22,10 @@ const SUCCESSES: [&str; 10] =
 
 /// The column that has the answers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Answers {
-    InResult,
-    InValue,
-    InEither,
+enum AnswerColumn {
+    Result,
+    Value,
+    Either,
 }
 
 /// The two cells of an operation that has succeeded.
@@ -67,23 +67,23 @@ impl Cells {
 impl OperationLog {
     /// Decides whether the column `result` of this name has the answers, and returns false if it is unused.
     pub(super) fn settle_result(&mut self, column: &str, has_values: bool, keeps_unused: bool) -> bool {
-        let answers = if has_values { self.answers() } else { Answers::InResult };
+        let answers = if has_values { self.answers() } else { AnswerColumn::Result };
         let mapped = Choice::Column(column.to_owned(), Field::Result);
         let without = Choice::Without(Field::Result);
 
         let statement = format!("`{column}` has the answers");
         self.assumed.extend(match answers {
-            Answers::InResult => has_values.then(|| Assumed::unless(&statement, without)),
-            Answers::InEither => Some(Assumed::in_doubt(&statement, mapped, vec![without])),
-            Answers::InValue => Some(Assumed::unless(&format!("`{column}` does not have the answers"), mapped)),
+            AnswerColumn::Result => has_values.then(|| Assumed::unless(&statement, without)),
+            AnswerColumn::Either => Some(Assumed::in_doubt(&statement, mapped, vec![without])),
+            AnswerColumn::Value => Some(Assumed::unless(&format!("`{column}` does not have the answers"), mapped)),
         });
 
-        if answers != Answers::InValue {
+        if answers != AnswerColumn::Value {
             self.store.relabel(Detail::UnnamedResult, Detail::Result);
         } else if keeps_unused {
             self.store.relabel(Detail::UnnamedResult, Detail::UnusedResult);
         }
-        answers != Answers::InValue || self.ops().any(|op| self.store.detail(op, Detail::Flag).is_some())
+        answers != AnswerColumn::Value || self.ops().any(|op| self.store.detail(op, Detail::Flag).is_some())
     }
 
     /// Decides whether the column `expected` of this name counts. `is_needed` is set if a `cas` cannot do without it.
@@ -117,7 +117,7 @@ impl OperationLog {
         holds_pairs
     }
 
-    fn answers(&self) -> Answers {
+    fn answers(&self) -> AnswerColumn {
         let written = self.written_parts();
         let mut values = Cells::default();
         let mut results = Cells::default();
@@ -131,7 +131,7 @@ impl OperationLog {
         for row in self.successes() {
             // Its `value` is its argument, so only `result` can have its answer.
             if row.action == Some(Action::Test) && row.result.is_boolean() && !row.value.is_boolean() {
-                return Answers::InResult;
+                return AnswerColumn::Result;
             }
 
             all_results.push(&row.result, &written);
@@ -150,19 +150,19 @@ impl OperationLog {
         let is_empty = all_results.first == Some(Value::Null);
         let is_uniform = !all_results.varies && (is_remark_on_writes || has_only_statuses || is_empty);
         if has_only_statuses && !results.has_written || has_conflict && is_uniform {
-            return Answers::InValue;
+            return AnswerColumn::Value;
         }
         if !has_conflict {
-            return Answers::InResult;
+            return AnswerColumn::Result;
         }
 
         // A cell that never changes beside one that does is a placeholder, such as 0 in a column of numbers.
         let is_placeholder = !values.varies && results.varies;
         match (values.has_written, results.has_written) {
-            (false, true) => Answers::InResult,
-            (true, false) if is_remark_on_writes || !has_like_types => Answers::InValue,
-            (true, true) | (false, false) if is_placeholder => Answers::InResult,
-            _ => Answers::InEither,
+            (false, true) => AnswerColumn::Result,
+            (true, false) if is_remark_on_writes || !has_like_types => AnswerColumn::Value,
+            (true, true) | (false, false) if is_placeholder => AnswerColumn::Result,
+            _ => AnswerColumn::Either,
         }
     }
 
