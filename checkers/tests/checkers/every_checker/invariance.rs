@@ -2,7 +2,7 @@
 //! system stays correct if some of its calls time out or are refused.
 
 use grudge_checkers::checker::Checker;
-use grudge_checkers::gate;
+use grudge_checkers::gate::{self, FalseAnswers};
 use grudge_checkers::history::{Event, History, Kind, Process};
 use grudge_testing::scaled;
 use rand::RngExt;
@@ -197,14 +197,25 @@ fn a_refusal_is_judged_as_a_failure_is() {
                 continue;
             }
 
-            let request = request(Some(checker.name()), 0);
-            let [refused, failed] = [(Kind::Ok, false.into()), (Kind::Fail, Value::Null)].map(|(kind, answer)| {
-                let history = with_copy(&history, at, kind, answer, rng);
-                let of_events = gate::judge(&history, &request.request).expect("the request fits");
-                let of_log = agreed(&table(&rows(&history, false)), json!({}), &request);
+            let refused = with_copy(&history, at, Kind::Ok, false.into(), rng);
+            let failed = with_copy(&history, at, Kind::Fail, Value::Null, rng);
+            let verdicts = |history: &History, false_answers| {
+                let mut request = request(Some(checker.name()), 0);
+                request.request.assumptions.false_answers = false_answers;
+
+                let of_events = gate::judge(history, &request.request).expect("the request fits");
+                let of_log = agreed(&table(&rows(history, false)), json!({}), &request);
                 [of_events, of_log].map(|judged| judged.judgement.verdict.name())
-            });
-            assert_eq!(refused, failed, "{} {form:?}, event {at}", checker.name());
+            };
+
+            let case = format!("{} {form:?}, event {at}", checker.name());
+            let expected = verdicts(&failed, None);
+            assert_eq!(verdicts(&refused, Some(FalseAnswers::Refusal)), expected, "{case}");
+
+            // Unless the user says so, `false` may also mean "empty" or "already there".
+            for (verdict, expected) in verdicts(&refused, None).into_iter().zip(expected) {
+                assert!(verdict == expected || verdict == "unknown", "{case}: {verdict}, not {expected}");
+            }
         }
         "alike"
     });
