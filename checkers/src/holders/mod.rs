@@ -353,7 +353,7 @@ mod tests {
 
     /// Ten clients hold at once, and each releases only when all others have acquired again; many more never release.
     #[test]
-    fn many_overlapping_holders_are_checked_quickly() {
+    fn many_overlapping_holders_are_checked_within_the_default_limit() {
         let mut rows = String::from("process,type,f,key,value\n");
         let mut call = |process: usize, f: &str, token: usize| {
             rows.push_str(&format!("{process},invoke,{f},x,\n{process},ok,{f},x,{token}\n"));
@@ -369,7 +369,8 @@ mod tests {
 
         let (history, damage) = crate::history::csv::read(rows.as_bytes());
         assert!(damage.is_none(), "{damage:?}");
-        let reason = check_within(&history, Duration::from_secs(5)).reason().expect("two at once").to_owned();
+        let limit = crate::linearizability::Limits::default().time;
+        let reason = check_within(&history, limit).reason().expect("two at once").to_owned();
         assert!(reason.contains("Of 40000 lock holders, 39999 had not released when another acquired"), "{reason}");
         assert!(reason.contains("succeeded later: 19990") && reason.contains("idle: 20009"), "{reason}");
 
