@@ -5,8 +5,9 @@
 
 use std::time::Instant;
 
-use crate::gate::{Choice, Criterion, Doubt, Judged};
-use crate::history::log::{LogFile, LogReading, OperationLog, Survey};
+use crate::checker::Checker;
+use crate::gate::{Choice, Criterion, Doubt, Judged, ObjectKind};
+use crate::history::log::{KeyQuestion, LogFile, LogReading, OperationLog};
 use crate::log_check::{self, LogRequest};
 use crate::verdict::Verdict;
 
@@ -19,9 +20,8 @@ pub fn demand(
     reading: &LogReading,
     request: &LogRequest,
 ) -> Option<Choice> {
-    if let Some(file) = files.first().filter(|_| reading.keyed != Some(true)) {
-        judged.assumed.extend(Survey::of(*file, &reading.mapping).assumed_key(files, &reading.mapping));
-    }
+    let keys = KeyQuestion::of(files, &reading.mapping).filter(|_| reading.keyed != Some(true));
+    judged.assumed.extend(keys.as_ref().and_then(KeyQuestion::by_names));
 
     // Nothing has been claimed, and what was assumed already names the options.
     if matches!(judged.judgement.verdict, Verdict::Unknown { .. }) {
@@ -29,7 +29,8 @@ pub fn demand(
     }
 
     let readings = Readings { files, reading, request, began: Instant::now() };
-    let Dissent { taken, choices, verdict } = readings.dissent(&doubts(judged), &[], &judged.judgement.verdict)?;
+    let dissent = readings.dissent(&doubts(judged), &[], &judged.judgement.verdict);
+    let Dissent { taken, choices, verdict } = dissent.or_else(|| readings.acquittal(judged, &keys?))?;
 
     let options = |choices: &[Choice]| Vec::from_iter(choices.iter().map(Choice::to_string)).join(" ");
     judged.withdraw(format!(
@@ -44,6 +45,15 @@ pub fn demand(
 
 fn doubts(judged: &Judged) -> Vec<Doubt> {
     judged.assumed.iter().filter_map(|assumed| assumed.doubt.clone()).collect()
+}
+
+/// Returns true if a criterion follows the state of each object. One that only compares operations, as the check for
+/// duplicate ids does, may accept a history that is split in any way.
+fn notices_wrong_keys(criterion: &Criterion) -> bool {
+    use ObjectKind::{Containers, Counters, GrowingSets, Registers};
+
+    matches!(criterion.checker(), None | Some(Checker::Linearizable(_)))
+        || matches!(criterion.profile().objects, Registers | GrowingSets | Containers | Counters)
 }
 
 /// A reading with another verdict than the first.
@@ -91,6 +101,22 @@ impl Readings<'_> {
         None
     }
 
+    /// Tries whether a violation comes from taking several objects for one, whatever their column is called.
+    ///
+    /// An unrelated column parts operations from those whose effects they have found, which is a violation, too. So if a
+    /// column makes the history valid, that is evidence of keys.
+    fn acquittal(&self, judged: &Judged, keys: &KeyQuestion<'_>) -> Option<Dissent> {
+        if judged.judgement.verdict == Verdict::Valid || !notices_wrong_keys(&judged.criterion) {
+            return None;
+        }
+
+        keys.by_cells().into_iter().find_map(|choice| {
+            let choices = vec![choice];
+            let verdict = self.judge(&choices)?.judgement.verdict;
+            (verdict == Verdict::Valid).then(|| Dissent { taken: vec![keys.taken()], choices, verdict })
+        })
+    }
+
     fn judge(&self, choices: &[Choice]) -> Option<Judged> {
         let mut reading = self.reading.clone();
         let mut request = LogRequest { finds_skew: false, verifies: false, ..self.request.clone() };
@@ -101,6 +127,7 @@ impl Readings<'_> {
                 Choice::Column(column, field) => {
                     reading.mapping.columns.insert(*field, column.clone());
                 }
+                Choice::KeyParts(columns) => reading.mapping.key_parts.clone_from(columns),
                 Choice::Without(field) => {
                     reading.mapping.columns.insert(*field, String::new());
                 }

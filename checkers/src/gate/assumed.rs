@@ -29,6 +29,8 @@ pub(crate) struct Doubt {
 pub enum Choice {
     /// The column of this name stands for a field.
     Column(String, Field),
+    /// These columns belong to the key.
+    KeyParts(Vec<String>),
     /// No column stands for this field.
     Without(Field),
     /// The history is one of this model.
@@ -64,6 +66,7 @@ impl fmt::Display for Choice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Choice::Column(column, field) => write!(f, "--map {column}={field}"),
+            Choice::KeyParts(columns) => write!(f, "--key-part {}", columns.join(" --key-part ")),
             Choice::Without(field) => write!(f, "--without {field}"),
             Choice::Model(checker) => write!(f, "--model {}", checker.name()),
             Choice::TimeUnit(unit) => write!(f, "--time-unit {}", unit.symbol()),

@@ -25,6 +25,8 @@ pub(super) struct Binding {
     units: [Option<TimeUnit>; Field::ALL.len()],
     /// The column `result`, if it [may not have the answers](super::unnamed_columns).
     pub(super) unnamed_result: Option<usize>,
+    /// The further columns of the key.
+    pub(super) key_parts: Vec<usize>,
     /// The column with the names of clients that were numbered in a conversion.
     pub(super) client_names: Option<usize>,
     /// The columns that tell how a conversion has widened an operation.
@@ -47,6 +49,7 @@ impl Binding {
         for (field, name) in &mapping.columns {
             binding.places[*field as usize] = place(columns, name).filter(|_| !name.is_empty());
         }
+        binding.key_parts = mapping.key_parts.iter().filter_map(|name| place(columns, name)).collect();
         binding.of_rules =
             mapping.rule_columns().filter_map(|name| Some((name.clone(), place(columns, name)?))).collect();
 
@@ -141,6 +144,7 @@ impl Binding {
 
     fn has_meaning(&self, at: usize) -> bool {
         self.places.contains(&Some(at))
+            || self.key_parts.contains(&at)
             || self.extras.contains(&at)
             || self.client_names == Some(at)
             || self.widening.contains(&Some(at))

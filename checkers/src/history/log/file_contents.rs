@@ -70,7 +70,8 @@ impl FileContents {
         }
 
         self.kind = row.kind;
-        self.has_keys |= binding.get(Field::Key).is_some() || row.kind == TableKind::Events;
+        let has_key_column = binding.get(Field::Key).is_some() || !binding.key_parts.is_empty();
+        self.has_keys |= has_key_column || row.kind == TableKind::Events;
 
         self.has_values |= binding.get(Field::Value).is_some();
         self.result_column = binding.unnamed_result.map(|at| row.columns[at].clone());
@@ -142,7 +143,7 @@ impl FileContents {
             client: self.clients.number(client),
             clock: self.store.clocks.number(&mapped.text(Field::Clock)),
             f: self.store.names.number(name),
-            key: self.store.keys.number(&mapped.text(Field::Key)),
+            key: self.store.keys.number(&mapped.key()),
             line: u32::try_from(mapped.row.line).unwrap_or(u32::MAX),
             outcome: Kind::Info,
             part: Part::Whole,

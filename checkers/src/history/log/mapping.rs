@@ -26,6 +26,8 @@ pub struct Mapping {
     /// field off.
     #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub columns: BTreeMap<Field, String>,
+    /// Further columns that belong to the key, such as the `bucket` in which a `key` names an object.
+    pub key_parts: Vec<String>,
     /// The model's operation for each value of `f`, or `ignore` to leave such rows out. `"*"` matches all other values.
     pub operations: BTreeMap<String, String>,
     /// For each value of `type`: `invoke`, `ok`, `fail`, `info`, or `absent` for a read or deletion that found nothing.
@@ -290,7 +292,7 @@ impl TimeUnit {
 impl Mapping {
     /// Returns the columns that its fields have.
     pub(super) fn field_columns(&self) -> impl Iterator<Item = &String> {
-        self.columns.values().filter(|name| !name.is_empty())
+        self.columns.values().filter(|name| !name.is_empty()).chain(&self.key_parts)
     }
 
     pub(super) fn rule_columns(&self) -> impl Iterator<Item = &String> {

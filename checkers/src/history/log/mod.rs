@@ -44,6 +44,7 @@ pub(crate) use client_order::ClientTrust;
 pub use load::LogError;
 pub use mapping::{ClockOwner, Field, Mapping, Resolution, Rule, Status, TimeUnit, ValueForm};
 pub use pattern::Pattern;
+pub(crate) use proposal::KeyQuestion;
 pub(crate) use sessions::{EventTimes, WithSessions};
 pub(crate) use store::NONE;
 pub use survey::{Survey, WrittenRow, lacks_column, written_rows};

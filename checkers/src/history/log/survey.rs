@@ -7,7 +7,6 @@ use super::binding::{Binding, place};
 use super::mapping::{Field, Mapping};
 use super::proposal;
 use super::table::{self, Columns, Extent, LogFile, TableKind};
-use crate::gate::{Assumed, Choice};
 use crate::history::schema::COLUMNS;
 use crate::history::{Kind, rules, text};
 
@@ -68,24 +67,6 @@ impl Survey {
         proposal::propose(self, mapping)
     }
 
-    /// Says that all operations were taken for those of one object, if a column that was not used may have keys.
-    pub(crate) fn assumed_key(&self, files: &[&dyn LogFile], mapping: &Mapping) -> Option<Assumed> {
-        let is_declared =
-            mapping.only_named_columns || mapping.is_of_foreign_log() || mapping.columns.contains_key(&Field::Key);
-        if is_declared || self.has_column(Field::Key) {
-            return None;
-        }
-
-        let columns = Vec::from_iter(proposal::plausible_keys(self, files, mapping));
-        if columns.is_empty() {
-            return None;
-        }
-
-        let statement = format!("all operations are on one object, whatever their `{}` is", columns.join("` or `"));
-        let others = columns.into_iter().map(|column| Choice::Column(column.to_owned(), Field::Key));
-        Some(Assumed::in_doubt(&statement, Choice::Without(Field::Key), others.collect()))
-    }
-
     /// Returns a proposal with its one time taken for the end, if the rows have not shown that to be the start.
     #[doc(hidden)]
     #[must_use]
@@ -114,7 +95,7 @@ impl Survey {
     }
 }
 
-fn is_call(cell: &str) -> bool {
+pub(super) fn is_call(cell: &str) -> bool {
     text::kind(cell) == Ok(Kind::Invoke)
 }
 

@@ -1,59 +1,161 @@
-//! Finds the unused columns that may name the objects of files that have no keys.
+//! Finds the unused columns that may name the objects of a file.
 //!
-//! The name or the cells of a column have to suggest that. Any column at all would split a history into parts with other verdicts.
+//! Any column at all would split a history into parts with other verdicts. So its name has to suggest keys, or its cells
+//! have to be used as keys are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Cow;
 use std::hash::BuildHasher;
 use std::ops::ControlFlow;
 
-use rustc_hash::{FxBuildHasher, FxHashMap};
-use serde_json::Value;
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::columns;
+use crate::gate::{Assumed, Choice};
+use crate::history::Action;
 use crate::history::log::mapping::{Field, Mapping};
-use crate::history::log::survey::Survey;
-use crate::history::log::table::{self, Extent, LogFile};
-use crate::history::{Action, text};
+use crate::history::log::survey::{self, Survey};
+use crate::history::log::table::{self, Extent, LogFile, TableRow};
 
-/// So many different values, each found only under a label with which it was written, are no coincidence.
-const CONVINCING_VALUES: usize = 16;
+/// If clients come back to labels so often, an unrelated column practically never makes a history valid.
+const MIN_RETURNS: usize = 16;
+/// The number of rows in which they have to do that.
+const MAX_ROWS: usize = 10_000;
 
-/// The operations that have the same cell in a column.
-#[derive(Default)]
-struct Group {
-    written: BTreeSet<String>,
-    found: BTreeSet<String>,
+/// The question which columns of some files name their objects, where the user has not answered it.
+pub(crate) struct KeyQuestion<'a> {
+    files: &'a [&'a dyn LogFile],
+    mapping: &'a Mapping,
+    /// That of the first file.
+    survey: Survey,
 }
 
-/// Returns the names of such columns. The survey is that of the first file.
-pub(in crate::history::log) fn plausible_keys<'s>(
-    survey: &'s Survey,
-    files: &[&dyn LogFile],
-    mapping: &Mapping,
-) -> BTreeSet<&'s str> {
-    let lone_id = survey.binding.get(Field::Id).filter(|_| !survey.has_column(Field::After));
-    let mut plausible = BTreeSet::new();
-    let mut named = Vec::new();
-
-    for at in survey.binding.unused.iter().copied().chain(lone_id) {
-        let name = survey.columns[at].as_str();
-        if columns::is_of_client_or_body(name) {
-            // Replicas that never exchange their writes look just like keys.
-            continue;
+impl<'a> KeyQuestion<'a> {
+    /// Returns none if the mapping settles it.
+    pub(crate) fn of(files: &'a [&'a dyn LogFile], mapping: &'a Mapping) -> Option<KeyQuestion<'a>> {
+        let names_keys = mapping.columns.contains_key(&Field::Key) || !mapping.key_parts.is_empty();
+        if names_keys || mapping.only_named_columns || mapping.is_of_foreign_log() {
+            return None;
         }
-
-        if columns::is_named_like(name, Field::Key) {
-            named.push(NamedColumn::new(name));
-        } else if behaves_like_keys(&groups(survey, mapping, at)) {
-            plausible.insert(name);
-        }
+        Some(KeyQuestion { files, mapping, survey: Survey::of(*files.first()?, mapping) })
     }
 
-    if let Some(f) = survey.binding.get(Field::F) {
-        files.iter().for_each(|file| read_labels(*file, mapping, &survey.columns[f], &mut named));
+    /// Returns the choice that confirms the keys as they were read.
+    pub(crate) fn taken(&self) -> Choice {
+        let of_column = |name: &str| Choice::Column(name.to_owned(), Field::Key);
+        self.column_of(Field::Key).map_or(Choice::Without(Field::Key), of_column)
     }
-    plausible.extend(named.iter().filter(|column| column.is_plausible()).map(|column| column.name));
-    plausible
+
+    /// Says that all operations were taken for those of one object, if the name of an unused column suggests keys.
+    pub(crate) fn by_names(&self) -> Option<Assumed> {
+        let names = self.candidates().filter(|name| columns::is_named_like(name, Field::Key));
+        let mut open = Vec::from_iter(names.map(NamedColumn::new));
+        if open.is_empty() || self.survey.has_column(Field::Key) {
+            return None;
+        }
+
+        // A key may come again only in the last row.
+        self.read(&mut |row| {
+            let operation = row.operation();
+            for column in open.iter_mut().filter(|column| !column.is_plausible()) {
+                column.push(&row.cell(column.name), &operation);
+            }
+            open.iter().any(|column| !column.is_plausible())
+        });
+
+        let plausible = Vec::from_iter(open.iter().filter(|column| column.is_plausible()).map(|column| column.name));
+        let statement = format!("all operations are on one object, whatever their `{}` is", plausible.join("` or `"));
+        (!plausible.is_empty()).then(|| Assumed::in_doubt(&statement, self.taken(), self.choices(&plausible)))
+    }
+
+    /// Returns the readings with the columns of any name that clients use as they use keys.
+    pub(crate) fn by_cells(&self) -> Vec<Choice> {
+        let mut open = Vec::from_iter(self.candidates().map(RevisitedColumn::new));
+        if open.is_empty() {
+            return Vec::new();
+        }
+
+        let has_calls = self.survey.has_calls();
+        let mut rows = 0;
+
+        self.read(&mut |row| {
+            let operation = row.operation();
+            let is_call = !has_calls || survey::is_call(&row.field(Field::Type));
+
+            if is_call && Action::of(&operation).is_some_and(|action| action.effect().writes()) {
+                let client = row.field(Field::Process);
+                open.iter_mut().for_each(|column| column.push(&row.cell(column.name), &operation, &client));
+            }
+
+            rows += 1;
+            rows < MAX_ROWS
+        });
+
+        let revisited = open.iter().filter(|column| column.returns >= MIN_RETURNS);
+        self.choices(&Vec::from_iter(revisited.map(|column| column.name)))
+    }
+
+    /// Returns a reading for each of these columns, and one in which they name the objects together.
+    fn choices(&self, names: &[&str]) -> Vec<Choice> {
+        let alone = |name: &&str| match self.survey.has_column(Field::Key) {
+            true => Choice::KeyParts(vec![(*name).to_owned()]),
+            false => Choice::Column((*name).to_owned(), Field::Key),
+        };
+
+        let together = (names.len() > 1).then(|| Choice::KeyParts(names.iter().map(ToString::to_string).collect()));
+        names.iter().map(alone).chain(together).collect()
+    }
+
+    /// Returns the names of the unused columns. Those that tell who has made a call are left out, since replicas that
+    /// never exchange their writes look just like keys.
+    fn candidates(&self) -> impl Iterator<Item = &str> {
+        let Survey { binding, columns: names, .. } = &self.survey;
+        let lone_id = binding.get(Field::Id).filter(|_| !self.survey.has_column(Field::After));
+
+        let unused = binding.unused.iter().copied().chain(lone_id).map(|at| names[at].as_str());
+        unused.filter(|name| !columns::is_of_client_or_body(name))
+    }
+
+    fn column_of(&self, field: Field) -> Option<&str> {
+        self.survey.binding.get(field).map(|at| self.survey.columns[at].as_str())
+    }
+
+    /// Passes the rows of all files to `each`, for as long as that returns true.
+    fn read(&self, each: &mut dyn FnMut(&Row<'_>) -> bool) {
+        let mut wants_more = true;
+        for file in self.files {
+            // The check itself has reported any error.
+            let _ = table::read(*file, self.mapping, Extent::Whole { keyed: Some(false) }, &mut |cells| {
+                wants_more = each(&Row { cells, question: self });
+                Ok(if wants_more { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+            });
+
+            if !wants_more {
+                return;
+            }
+        }
+    }
+}
+
+/// A row of any of the files, whose columns are found by the names that they have in the first.
+struct Row<'r> {
+    cells: &'r TableRow<'r>,
+    question: &'r KeyQuestion<'r>,
+}
+
+impl<'r> Row<'r> {
+    fn cell(&self, column: &str) -> Cow<'r, str> {
+        self.cells.columns.get_index_of(column).map(|at| self.cells.text(at)).unwrap_or_default()
+    }
+
+    fn field(&self, field: Field) -> Cow<'r, str> {
+        self.question.column_of(field).map(|column| self.cell(column)).unwrap_or_default()
+    }
+
+    /// Returns the name that the mapping gives to its operation.
+    fn operation(&self) -> Cow<'r, str> {
+        let written = self.field(Field::F);
+        self.question.mapping.operation(&written).map_or(written, |(_, name)| name.into())
+    }
 }
 
 /// A column whose name suggests keys, and what its cells have shown so far.
@@ -74,7 +176,7 @@ impl<'s> NamedColumn<'s> {
 
     fn push(&mut self, label: &str, operation: &str) {
         if !label.is_empty() && !operation.is_empty() {
-            let [label, operation] = [label, operation].map(|cell| FxBuildHasher.hash_one(cell));
+            let [label, operation] = [label, operation].map(hash);
             self.has_shared_label |= *self.first_operations.entry(label).or_insert(operation) != operation;
         }
     }
@@ -84,68 +186,37 @@ impl<'s> NamedColumn<'s> {
     }
 }
 
-/// Reads a file until all these columns are plausible. A key may come again only in the last row.
-fn read_labels(file: &dyn LogFile, mapping: &Mapping, f: &str, named: &mut [NamedColumn<'_>]) {
-    if named.iter().all(NamedColumn::is_plausible) {
-        return;
+/// A column of any name, and how often a client has come back to a label to repeat an update.
+///
+/// That never happens with a property of a client, such as its region, with one of a value, such as its revision, or with
+/// one of a period, such as the term of a leader. Each of those can make a wrong history look right.
+struct RevisitedColumn<'s> {
+    name: &'s str,
+    /// The label of the last update of each client, both as hashes.
+    last_labels: FxHashMap<u64, u64>,
+    /// The hashes of the label, the operation and the client of each update.
+    updates: FxHashSet<[u64; 3]>,
+    returns: usize,
+}
+
+impl<'s> RevisitedColumn<'s> {
+    fn new(name: &'s str) -> Self {
+        RevisitedColumn { name, last_labels: FxHashMap::default(), updates: FxHashSet::default(), returns: 0 }
     }
 
-    // The check itself has reported any error.
-    let _ = table::read(file, mapping, Extent::Whole { keyed: Some(false) }, &mut |row| {
-        let cell = |name: &str| row.columns.get_index_of(name).map(|at| row.text(at)).unwrap_or_default();
-        let written = cell(f);
-        let operation = mapping.operation(&written).map_or(&*written, |(_, name)| name);
-
-        for column in named.iter_mut().filter(|column| !column.is_plausible()) {
-            column.push(&cell(column.name), operation);
-        }
-        Ok(if named.iter().all(NamedColumn::is_plausible) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-    });
-}
-
-fn behaves_like_keys(groups: &BTreeMap<&str, Group>) -> bool {
-    let all_written = BTreeSet::from_iter(groups.values().flat_map(|group| &group.written));
-    let own: usize = groups.values().map(|group| group.found.intersection(&group.written).count()).sum();
-    let mut strays = groups.values().flat_map(|group| group.found.difference(&group.written));
-    let has_strays = strays.any(|value| all_written.contains(value));
-
-    // A label with only one value may be a property of that value, such as its hash.
-    let has_changing_value = groups.values().filter(|group| group.found.len() > 1).count() > 1;
-    !has_strays && own >= CONVINCING_VALUES && has_changing_value
-}
-
-fn groups<'s>(survey: &'s Survey, mapping: &Mapping, at: usize) -> BTreeMap<&'s str, Group> {
-    let cells = |fields: [Field; 2]| {
-        let column = fields.into_iter().find_map(|field| survey.binding.get(field));
-        survey.column(column.unwrap_or(usize::MAX))
-    };
-    let values = cells([Field::Argument, Field::Value]).zip(cells([Field::Result, Field::Value]));
-
-    let mut groups: BTreeMap<&str, Group> = BTreeMap::new();
-    for ((label, written), (argument, answer)) in survey.column(at).zip(cells([Field::F; 2])).zip(values) {
+    /// Takes the next update.
+    fn push(&mut self, label: &str, operation: &str, client: &str) {
         if label.is_empty() {
-            continue;
+            return;
         }
 
-        let name = mapping.operation(written).map_or(written, |(_, name)| name);
-        let group = groups.entry(label).or_default();
-
-        match Action::of(name) {
-            Some(Action::Overwrite | Action::Insert) => group.written.extend(shown(&parsed(argument))),
-            Some(Action::Swap) => group.written.extend(shown(&parsed(argument)[1])),
-            Some(Action::Find | Action::Take) => group.found.extend(shown(&parsed(answer))),
-            _ => {}
-        }
+        let [label, operation, client] = [label, operation, client].map(hash);
+        let has_changed = self.last_labels.insert(client, label).is_some_and(|last| last != label);
+        let is_repeated = !self.updates.insert([label, operation, client]);
+        self.returns += usize::from(has_changed && is_repeated);
     }
-    groups
 }
 
-/// A survey cuts long cells off, which then count as text.
-fn parsed(cell: &str) -> Value {
-    let mut value = Value::Null;
-    text::refill_value(&mut value, cell).map_or_else(|_| cell.into(), |()| value)
-}
-
-fn shown(value: &Value) -> Option<String> {
-    (!value.is_null()).then(|| value.to_string())
+fn hash(cell: &str) -> u64 {
+    FxBuildHasher.hash_one(cell)
 }

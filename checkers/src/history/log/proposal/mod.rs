@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-pub(super) use self::key::plausible_keys;
+pub(crate) use self::key::KeyQuestion;
 pub(super) use self::times::with_time_as_end;
 use super::mapping::{Field, IGNORE, Mapping};
 use super::survey::Survey;

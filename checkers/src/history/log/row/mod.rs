@@ -5,6 +5,8 @@ mod values;
 
 use std::borrow::Cow;
 
+use serde_json::Value;
+
 use super::LogReading;
 use super::binding::Binding;
 use super::details::{Detail, pack};
@@ -65,6 +67,17 @@ impl<'r> MappedRow<'r> {
             let said = says(rule)?;
             (rule.when.iter().all(matches) && !rule.unless.iter().any(matches)).then_some((number, said))
         })
+    }
+
+    /// Returns the key. One of several columns is written as a list, so that no two sets of cells give the same text.
+    pub(super) fn key(&self) -> Cow<'r, str> {
+        if self.binding.key_parts.is_empty() {
+            return self.text(Field::Key);
+        }
+
+        let parts = self.binding.key_parts.iter().map(|at| self.row.text(*at));
+        let cells = Vec::from_iter(parts.chain(self.binding.get(Field::Key).map(|_| self.text(Field::Key))));
+        if cells.iter().all(|cell| cell.is_empty()) { Cow::Borrowed("") } else { Value::from(cells).to_string().into() }
     }
 
     pub(super) fn client(&self) -> Cow<'r, str> {

@@ -109,6 +109,9 @@ pub(in crate::cli) struct CheckArgs {
     /// Read a column or member of another name as a field of the history, as in client=process; can be repeated
     #[arg(long, value_name = "COLUMN=FIELD", value_parser = parse_field_mapping, help_heading = INPUT)]
     pub(super) map: Vec<MappedColumn>,
+    /// Let this column belong to the key, as a bucket does in which a key names an object; can be repeated
+    #[arg(long = "key-part", value_name = "COLUMN", help_heading = INPUT)]
+    pub(super) key_parts: Vec<String>,
     /// Use no column for this field, although one has its name or looks like it, as in result or key; can be repeated
     #[arg(long, value_name = "FIELD", value_parser = parse_field, help_heading = INPUT)]
     pub(super) without: Vec<Field>,
@@ -208,6 +211,7 @@ impl CheckArgs {
             || self.preset.is_some()
             || self.clocks.is_some()
             || !self.without.is_empty()
+            || !self.key_parts.is_empty()
             || self.map.iter().any(|mapped| of_logs.contains(&mapped.field));
         let has_other_forms = self.values == Some(ValueForm::Text) || self.time_unit.is_some();
         let has_unknown_initial = self.unknown_initial && self.to.is_none();

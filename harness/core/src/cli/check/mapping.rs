@@ -88,6 +88,9 @@ pub(super) fn with_options(mut mapping: Mapping, args: &CheckArgs) -> LogReading
     mapping.time_unit = args.time_unit.or(mapping.time_unit);
     mapping.clocks = args.clocks.or(mapping.clocks);
     mapping.columns.extend(args.without.iter().map(|field| (*field, String::new())));
+    if !args.key_parts.is_empty() {
+        mapping.key_parts.clone_from(&args.key_parts);
+    }
 
     let mut reading = LogReading::default();
     reading.mapping = mapping;
