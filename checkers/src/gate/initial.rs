@@ -97,7 +97,7 @@ fn rests_on_earlier_state(witness: &Witness, criterion: &Criterion) -> bool {
             }
             (Kind::Ok, Some(Action::Test | Action::Remove)) => event.value == true,
             (Kind::Ok, Some(Action::Add)) => is_false(&event.value),
-            (Kind::Ok, Some(Action::Change)) => !holders.contains(&event.process),
+            (Kind::Ok, Some(Action::Release | Action::Change)) => !holders.contains(&event.process),
             (Kind::Ok, Some(Action::Insert | Action::Delete | Action::Generate)) => false,
             (Kind::Ok, _) => true,
         };

@@ -6,12 +6,10 @@ use super::assumed::Seen;
 use super::initial::{self, Filling};
 use super::refusals::{RefusalTally, Refusals};
 use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged};
-use crate::checker::Checker;
 use crate::guess::Guess;
 use crate::history::log::OperationLog;
 use crate::history::{Action, Event, Kind, is_false};
 use crate::log_check::LogRequest;
-use crate::model::Named;
 
 /// The gate for one log.
 pub(crate) struct LogGate {
@@ -26,7 +24,7 @@ impl LogGate {
         let mut stated = request.request.assumptions.clone();
         stated.is_jepsen |= log.is_jepsen();
 
-        let is_lock = matches!(criterion.checker(), Some(Checker::Linearizable(Named::Mutex | Named::FencedMutex)));
+        let is_lock = criterion.checker().is_some_and(Guess::may_have_tokens);
         let guess = (is_lock && request.request.criterion.is_none()).then(|| guess_in_order_of_time(log));
 
         let mut request = request.clone();

@@ -8,7 +8,7 @@ use crate::history::{Event, Kind};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NumberMeaning {
     Tokens,
-    /// They only say that the lock was taken, or no `release` hands them back and they always grow.
+    /// They only say that the lock was taken.
     NoTokens,
     /// Tokens, or anything else, such as the id of the holder.
     Open,
@@ -59,7 +59,6 @@ impl LockNumbers {
 
     pub(super) fn meaning(&self) -> NumberMeaning {
         let is_constant = self.has_repeated && !self.has_grown && !self.has_fallen;
-        let always_grows = !self.has_repeated && !self.has_fallen;
         let is_never_handed_back = self.has_release && !self.is_handed_back;
 
         if self.is_version {
@@ -68,9 +67,6 @@ impl LockNumbers {
             NumberMeaning::Flags
         } else if is_constant && (is_never_handed_back || !self.has_more_than_bits) {
             // A status, such as 1 or 200.
-            NumberMeaning::NoTokens
-        } else if always_grows && is_never_handed_back {
-            // As tokens they would be in order, so nothing is missed.
             NumberMeaning::NoTokens
         } else {
             NumberMeaning::Open

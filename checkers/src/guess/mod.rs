@@ -206,11 +206,17 @@ impl Guess {
         self.checker
     }
 
+    /// Returns true if a guess of this checker depends on whether the numbers of a lock are fencing tokens.
+    pub(crate) fn may_have_tokens(checker: Checker) -> bool {
+        matches!(checker, Checker::Linearizable(Named::Mutex | Named::FencedMutex))
+    }
+
     /// Returns what it has assumed, if the operations fit several checkers.
     pub(crate) fn assumed(&self) -> Option<Assumed> {
         let [plain, fenced] = [Named::Mutex, Named::FencedMutex].map(Checker::Linearizable);
-        let is_lock = self.checker == Some(plain) || self.checker == Some(fenced);
-        if !is_lock || !self.hints.contains(&ValueHint::Token) || self.names.contains("prove") {
+        let fits_both = self.checker.is_some_and(Guess::may_have_tokens)
+            && self.names.iter().all(|name| plain.profile().checks(name));
+        if !fits_both || !self.hints.contains(&ValueHint::Token) {
             return None;
         }
 

@@ -1,6 +1,6 @@
 //! What the documented operations do, for all code that is not written for one model.
 //!
-//! This is the only table of their names. A [mapping](super::log::Mapping::operations) gives a name from it to each
+//! A [mapping](super::log::Mapping::operations) gives a name from this table to each
 //! operation that a user's file calls otherwise.
 
 use super::Effect;
@@ -36,7 +36,9 @@ pub(crate) enum Action {
     Remove,
     /// It takes a lock.
     Acquire,
-    /// It changes something else, such as who holds a lock or waits at a barrier.
+    /// It gives a lock up.
+    Release,
+    /// It changes something else, such as who waits at a barrier.
     Change,
 }
 
@@ -59,10 +61,10 @@ impl Action {
             "add" | "append" | "broadcast" => Action::Add,
             "remove" => Action::Remove,
             "acquire" | "acquire-read" | "acquire-write" => Action::Acquire,
-            "release" | "release-read" | "release-write" | "prove" | "work" | "reenter" | "exit" | "renew"
-            | "revoke" | "increment" | "decrement" | "transfer" | "assign" | "subscribe" | "raise" | "lower"
-            | "wait" | "enter" | "leave" | "publish" | "register" | "deregister" | "crash" | "compact" | "create"
-            | "add-child" | "remove-child" | "touch" => Action::Change,
+            "release" | "release-read" | "release-write" => Action::Release,
+            "prove" | "work" | "reenter" | "exit" | "renew" | "revoke" | "increment" | "decrement" | "transfer"
+            | "assign" | "subscribe" | "raise" | "lower" | "wait" | "enter" | "leave" | "publish" | "register"
+            | "deregister" | "crash" | "compact" | "create" | "add-child" | "remove-child" | "touch" => Action::Change,
             _ if name.bytes().any(|byte| byte.is_ascii_uppercase()) => return Action::of(&name.to_ascii_lowercase()),
             _ => return None,
         })
@@ -79,6 +81,7 @@ impl Action {
             | Action::Add
             | Action::Remove
             | Action::Acquire
+            | Action::Release
             | Action::Change => Effect::Writes,
         }
     }

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::diagnosis::ReadAnomaly;
 use crate::history::{Event, History, Operation, Outcome, Pairing, Tape};
+use crate::model::Named;
 use crate::verdict::Witness;
 
 /// The number of the first observations of an outdated value that can show the newer one to be lost.
@@ -18,11 +19,11 @@ pub fn anomaly_name(model: &str, initial: &Value, witness: &Witness, tape: &dyn 
     let shown: Vec<_> = counterexample.operations().ok()?.iter().filter_map(Success::of).collect();
     let calls = KeyCalls { tape, key: witness.events.first()?.key.as_deref() };
 
-    match model {
-        "mutex" => of_mutex(&shown),
-        "fenced-mutex" => of_fenced_mutex(&shown),
-        "queue" => of_queue(&shown, &calls),
-        _ if model.ends_with("register") => of_register(&shown, initial, &calls).map(ReadAnomaly::name),
+    match Named::ALL.into_iter().find(|named| named.name() == model)? {
+        Named::Mutex => of_mutex(&shown),
+        Named::FencedMutex => of_fenced_mutex(&shown),
+        Named::Queue => of_queue(&shown, &calls),
+        Named::Register | Named::CasRegister => of_register(&shown, initial, &calls).map(ReadAnomaly::name),
         _ => None,
     }
 }

@@ -9,11 +9,13 @@
 //! | `acquire` | the token, when `ok` | it is higher than any before, even if the lock is held: the lease may have expired |
 //! | `prove` | the token | its holder is the current one |
 //! | `release` | the token | its holder is the current one; then there is none |
+//!
+//! A `release` that names no token is not checked, since it does not say whose lock it has freed.
 
 use serde_json::Value;
 
 use super::{Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
-use crate::history::{Operation, Outcome};
+use crate::history::{Action, Operation, Outcome};
 
 /// A lock with growing fencing tokens.
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +78,10 @@ impl Model for FencedMutex {
         // Some clients repeat the token in the completion, others have it only in the call.
         let lacks_token = completion.value.is_null() || completion.value.is_boolean();
         let value = if lacks_token { &operation.invoke.value } else { &completion.value };
+        if value.is_null() && Action::of(operation.f()) == Some(Action::Release) {
+            return Ok(Meaning::Never);
+        }
+
         let Some(token) = value.as_i64() else {
             return Err(format!(
                 "expected an integer, the fencing token, as the value of `{}`, found `{value}`",

@@ -13,8 +13,7 @@ impl Replay for FencedMutex {
     }
 
     fn apply(&self, (highest, current): &mut Self::Memory, operation: &Operation<'_>) -> bool {
-        let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
-        let token = completion.unwrap_or(operation.invoke).value.as_i64();
+        let token = token_of(operation);
 
         match (operation.f(), token) {
             ("acquire", Some(_)) if token > *highest => {
@@ -25,6 +24,7 @@ impl Replay for FencedMutex {
             ("acquire", None) => *current = None,
             ("prove", Some(_)) if token == *current => {}
             ("release", Some(_)) if token == *current => *current = None,
+            ("release", None) => {}
             _ => return false,
         }
 
@@ -33,7 +33,12 @@ impl Replay for FencedMutex {
 
     /// A proof and a release need their own acquisition. Leaving out any other operation makes nothing illegal.
     fn depends(&self, operation: &Operation<'_>, on: &Operation<'_>) -> bool {
-        let token = |operation: &Operation<'_>| operation.completion.unwrap_or(operation.invoke).value.as_i64();
-        operation.f() != "acquire" && on.f() == "acquire" && token(operation) == token(on)
+        operation.f() != "acquire" && on.f() == "acquire" && token_of(operation) == token_of(on)
     }
+}
+
+/// Returns the token that an operation has returned, or else the one in its call.
+fn token_of(operation: &Operation<'_>) -> Option<i64> {
+    let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+    completion.and_then(|completion| completion.value.as_i64()).or(operation.invoke.value.as_i64())
 }

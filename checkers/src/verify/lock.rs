@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Replay;
-use crate::history::{Operation, Process};
+use crate::history::{Action, Operation, Process};
 use crate::models::Lock;
 
 impl Replay for Lock {
@@ -24,7 +24,7 @@ impl Replay for Lock {
         let others: u32 = memory.values().map(|held| held[1]).sum();
         let own = memory.entry(process).or_default();
 
-        if f.starts_with("release") {
+        if self.gives_back(operation) {
             let holds = own[kind] > 0;
             own[kind] = own[kind].saturating_sub(1);
             return holds;
@@ -49,7 +49,7 @@ impl Replay for Lock {
     }
 
     fn gives_back(&self, operation: &Operation<'_>) -> bool {
-        operation.f().starts_with("release")
+        Action::of(operation.f()) == Some(Action::Release)
     }
 
     fn is_same(&self, one: &Self::Memory, other: &Self::Memory) -> bool {

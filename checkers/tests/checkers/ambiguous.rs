@@ -60,6 +60,16 @@ fn a_column_that_makes_no_sense_as_answers_is_no_reading() {
 }
 
 #[test]
+fn the_only_answer_of_a_read_may_look_like_a_status() {
+    for found in ["true", "200"] {
+        let read = format!("read,,{found}");
+        let rows = [&read, "write,1,ok"];
+        assert_says("f,value,result", &rows, "unknown", "invalid with `--map result=result`, but valid with");
+    }
+    assert_says("f,value,result", &["read,,200", "write,1,200"], "valid", "does not have");
+}
+
+#[test]
 fn a_column_that_may_have_keys_needs_a_choice() {
     for column in ["object", "item", "Path"] {
         let columns = format!("f,{column},value");
@@ -105,14 +115,66 @@ fn each_column_that_may_have_keys_is_tried() {
 }
 
 #[test]
-fn many_values_show_a_column_with_keys_whatever_its_name_is() {
-    let round = |at: usize| {
-        [("write", 0), ("write", 1), ("read", 0), ("read", 1)].map(|(f, key)| format!("{f},{key},{}", 2 * at + key))
+fn columns_may_name_the_objects_together() {
+    let rows = ["write,a,x,1", "write,a,y,2", "write,b,x,3", "read,a,x,1", "read,a,y,2", "read,b,x,3"];
+    assert_says("f,account,item,value", &rows, "unknown", "but valid with `--key-part account --key-part item`");
+}
+
+#[test]
+fn parts_of_a_key_do_not_run_into_each_other() {
+    let with_read = |read| {
+        let rows = ["write,a,bc,1", "write,ab,c,2", read];
+        said("f,bucket,key,value", &rows, None, json!({ "key-parts": ["bucket"] }))
     };
-    let rows = Vec::from_iter((0..10).flat_map(round));
-    let rows = Vec::from_iter(rows.iter().map(String::as_str));
-    assert_says("f,seat,value", &rows, "unknown", "`--map seat=key`");
-    assert_says("f,host,value", &rows, "invalid", "");
+    assert!(with_read("read,a,bc,1").starts_with("valid"));
+    assert!(with_read("read,a,bc,2").starts_with("invalid"));
+}
+
+/// Judges 20 rounds of one client. Each has these rows, in which `N` and `M` are two new values.
+fn of_rounds(columns: &str, round: &[&str], last: &[&str]) -> String {
+    let row = |at: usize, row: &str| {
+        format!("a,{}", row.replace('N', &(2 * at).to_string()).replace('M', &(2 * at + 1).to_string()))
+    };
+    let rounds = (1..=20).flat_map(|at| round.iter().map(move |each| row(at, each)));
+    let rows = Vec::from_iter(rounds.chain(last.iter().map(|each| row(0, each))));
+    said(&format!("process,{columns}"), &Vec::from_iter(rows.iter().map(String::as_str)), None, json!({}))
+}
+
+#[test]
+fn a_column_of_any_name_has_keys_if_it_removes_all_violations() {
+    for round in [
+        &["write,x,N", "write,y,M", "read,x,N", "read,y,M"][..],
+        &["write,x,1", "write,y,2", "read,x,1", "read,y,2"],
+        &["acquire,x,", "acquire,y,", "release,x,", "release,y,"],
+        &["enqueue,x,N", "enqueue,y,M", "dequeue,y,M", "dequeue,x,N"],
+    ] {
+        let said = of_rounds("f,seat,value", round, &[]);
+        assert!(said.starts_with("unknown") && said.contains("but valid with `--map seat=key`"), "{round:?}: {said}");
+    }
+}
+
+#[test]
+fn a_column_of_any_name_may_be_a_part_of_the_key() {
+    let round = ["write,x,k,N", "write,y,k,M", "read,x,k,N", "read,y,k,M"];
+    let said = of_rounds("f,tenant,key,value", &round, &[]);
+    assert!(said.contains("invalid with `--map key=key`, but valid with `--key-part tenant`"), "{said}");
+}
+
+#[test]
+fn a_column_that_hides_a_violation_by_other_means_has_no_keys() {
+    for (columns, round, last) in [
+        // Two replicas that never exchange their writes.
+        ("f,host,value", &["write,x,N", "write,y,M", "read,x,N", "read,y,M"][..], &[][..]),
+        // A property of each value.
+        ("f,rev,value", &["write,N,N", "write,M,M", "read,N,N"], &[]),
+        ("f,message,value", &["enqueue,N,N", "enqueue,M,M", "dequeue,M,M", "dequeue,N,N"], &[]),
+        // Labels that have nothing to do with the values.
+        ("f,colour,value", &["write,x,N", "write,y,M", "read,x,M"], &["read,x,2"]),
+        ("f,colour,value", &["generate,x,N", "generate,y,M"], &["generate,y,2"]),
+    ] {
+        let said = of_rounds(columns, round, last);
+        assert!(said.starts_with("invalid"), "{columns} {round:?}: {said}");
+    }
 }
 
 #[test]
@@ -163,6 +225,12 @@ fn numbers_that_nobody_hands_back_may_be_tokens_that_fall() {
     assert_says("f,value", &with("acquire,2"), "unknown", "`--model mutex`");
     assert_says("f,value", &with("acquire,200"), "valid", "");
     assert_says("f,value", &with("acquire,201"), "valid", "");
+}
+
+#[test]
+fn a_release_without_a_token_leaves_both_readings_of_a_lock() {
+    assert_says("f,value", &["acquire,5", "acquire,6", "release,"], "unknown", "but invalid with `--model mutex`");
+    assert_says("f,value", &["acquire,7", "release,", "acquire,3", "acquire,7"], "invalid", "");
 }
 
 #[test]

@@ -127,6 +127,8 @@ impl OperationLog {
         let mut has_conflict = false;
         let mut has_like_types = false;
         let mut is_remark_on_writes = false;
+        let mut has_only_empty_values = true;
+        let mut has_data_like_status = false;
 
         for row in self.successes() {
             // Its `value` is its argument, so only `result` can have its answer.
@@ -139,11 +141,19 @@ impl OperationLog {
             if row.may_answer_in_value() {
                 values.push(&row.value, &written);
                 results.push(&row.result, &written);
+                has_only_empty_values &= row.value.is_null();
+                has_data_like_status |= row.result.is_boolean() || row.result.is_number();
                 has_conflict |= !is_call_of(&row.value, &row.result);
                 has_like_types |= row.result.is_null() || discriminant(&row.value) == discriminant(&row.result);
             } else if row.action.is_some_and(Action::takes_data) {
                 is_remark_on_writes |= !row.result.is_null() && !is_status(&row.result) && row.result != row.value;
             }
+        }
+
+        // `false` or 200 may also be what a read has found, if it has nothing else and updates end in another way.
+        let is_only_answer = has_only_empty_values && has_data_like_status && all_results.varies;
+        if has_only_statuses && !results.has_written && is_only_answer {
+            return AnswerColumn::Either;
         }
 
         // A column with nothing but statuses, or with one cell for reads and writes alike, tells nothing of the data.
@@ -180,7 +190,9 @@ impl OperationLog {
 
     /// Returns all numbers and texts that occur in the arguments of updates.
     fn written_parts(&self) -> FxHashSet<Value> {
-        let has_argument = |action: Action| action.takes_data() || matches!(action, Action::Transact | Action::Change);
+        let has_argument = |action: Action| {
+            action.takes_data() || matches!(action, Action::Transact | Action::Release | Action::Change)
+        };
         let mut written = FxHashSet::default();
         let mut call = Event::empty();
 

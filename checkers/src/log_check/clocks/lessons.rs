@@ -11,7 +11,7 @@ use super::offsets::Offsets;
 use super::times::Times;
 use crate::checker::Checker;
 use crate::graph::OpId;
-use crate::history::{Event, Kind};
+use crate::history::{Action, Event, Kind};
 use crate::integrity::Shape;
 use crate::log_check::trial::Trial;
 use crate::model::Named;
@@ -108,7 +108,7 @@ impl<'a> Lesson<'a> {
             (_, None) => true,
             (_, Some(Checker::Linearizable(Named::Set))) => call.f != "contains" && call.value == shown.events[0].value,
             (_, Some(Checker::Linearizable(Named::Mutex))) => call.f != shown.events[0].f,
-            _ if call.f.starts_with("release") => {
+            _ if Action::of(&call.f) == Some(Action::Release) => {
                 client(other) == client(shown) && self.times.precedes(shown.id, other.id, self.offsets)
             }
             _ => false,
