@@ -35,6 +35,8 @@ pub(crate) struct Profile {
     /// True if a counterexample has all operations on whose order it rests.
     pub(crate) shows_all: bool,
     pub(crate) objects: ObjectKind,
+    /// True if its verdict may depend on which of two overlapping operations was called first.
+    pub(crate) compares_calls: bool,
     /// True if it only compares what is read after the last write.
     pub(crate) is_of_last_reads: bool,
     /// True if its rules are those of snapshot isolation with recent reads.
@@ -130,6 +132,7 @@ impl Profile {
             uses_keys: true,
             shows_all: false,
             objects: ObjectKind::Other,
+            compares_calls: false,
             is_of_last_reads: false,
             needs_snapshots: false,
         }

@@ -49,9 +49,6 @@ const fn entry(name: &'static str, title: &'static str, profile: Profile, check:
     WorkloadEntry { name, title, profile, check: Method::EachKey(check) }
 }
 
-/// The name of the check of sets that tells lost elements from stale ones.
-const WITH_STALE_READS: &str = "set-full";
-
 const ALL: &[WorkloadEntry] = &[
     entry("bank", "bank", bank::PROFILE, bank::judge::<false, false>),
     entry("bank-overdraft", "bank", bank::WITH_OVERDRAFT, bank::judge::<true, false>),
@@ -76,9 +73,9 @@ const ALL: &[WorkloadEntry] = &[
     entry("kafka+ordered-sends", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OrderedSends)),
     entry("log", "log", kafka::PROFILE, |all, given| kafka::judge(all, given, LogRules::OwnWorkload)),
     WorkloadEntry {
-        name: WITH_STALE_READS,
+        name: "set-full",
         title: "set-full with stale reads",
-        profile: Profile::OF_SETS,
+        profile: Profile { compares_calls: true, ..Profile::OF_SETS },
         check: Method::Whole(crate::set::diagnose_allowing_stale),
     },
 ];
@@ -139,11 +136,6 @@ impl Workload {
             Method::EachKey(judge) => each_key(history, assumptions, judge),
             Method::Whole(judge) => judge(history),
         }
-    }
-
-    /// Returns true if its verdict may depend on which of two overlapping operations was called first.
-    pub(crate) fn compares_calls(self) -> bool {
-        self.name() == WITH_STALE_READS
     }
 
     pub(crate) fn profile(self) -> Profile {

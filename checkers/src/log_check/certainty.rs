@@ -1,10 +1,12 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
+use rustc_hash::FxHashSet;
+
 use super::outcome::Outcome;
 use super::spans;
 use super::trial::Trial;
 use crate::gate::OrderUse;
-use crate::graph::{HappenedBefore, NEVER, OpId};
+use crate::graph::{Bounds, HappenedBefore, NEVER, OpId};
 use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
@@ -43,6 +45,33 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
 
     let is_settled = |op: OpId| shown.iter().all(|own| is_certain(*own, op) && is_certain(op, *own));
     if profile.shows_all && !has_spans { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
+}
+
+/// Returns a violation that stands although the last of the `shown` operations may have been called earlier than the others
+/// of its time. An element that one read misses is not lost if a read that shows it may have begun later.
+pub(super) fn despite_order_of_calls(
+    trial: &Trial<'_>,
+    order: &HappenedBefore,
+    shown: &[OpId],
+    bounds: Bounds,
+) -> Option<Outcome> {
+    let log = trial.log;
+    let mut early = FxHashSet::from_iter(shown.last().copied());
+
+    while !bounds.is_over() {
+        let times = |op: OpId| {
+            let lead = if early.contains(&op) { order.skew } else { 0 };
+            [log.op(op).start.saturating_sub(lead), log.op(op).end.saturating_add(order.skew)]
+        };
+        let outcome = trial.on_timeline(&Timeline::widened(log, log.ops(), times), bounds);
+        let last = *outcome.evidence.shown.last().filter(|_| outcome.is_invalid())?;
+
+        // Another counterexample raises the same question about its own last operation.
+        if !early.insert(last) {
+            return Some(outcome);
+        }
+    }
+    None
 }
 
 /// Returns true if the order of two operations makes no difference to convergence, and that is what is checked.

@@ -72,11 +72,8 @@ impl<'a> Inquiry<'a> {
     /// Returns true if its checker only asks whether one operation has returned before another was called. A view keeps
     /// nothing else, not even the order of two calls.
     pub(super) fn allows_views(&self) -> bool {
-        let compares_calls = match self.trial.criterion.checker() {
-            Some(Checker::Workload(workload)) => workload.compares_calls(),
-            checker => matches!(checker, Some(Checker::Recipe(_))),
-        };
-        self.goes_by_times() && !compares_calls && !self.has_graph()
+        let is_recipe = matches!(self.trial.criterion.checker(), Some(Checker::Recipe(_)));
+        self.goes_by_times() && !self.profile.compares_calls && !is_recipe && !self.has_graph()
     }
 
     /// Returns the level of its transactions, if cycles through real time violate that.
@@ -102,6 +99,19 @@ impl<'a> Inquiry<'a> {
 
     /// Returns what a strategy finds, whether or not it can prove that.
     pub(super) fn run(&mut self, strategy: StrategyName, bounds: Bounds) -> Option<Outcome> {
+        let outcome = self.find(strategy, bounds)?;
+        if !outcome.is_invalid() || !self.profile.compares_calls || self.order.skew == 0 {
+            return Some(outcome);
+        }
+
+        let certain = certainty::despite_order_of_calls(&self.trial, self.order, &outcome.evidence.shown, bounds);
+        if certain.is_none() {
+            self.withdraw(outcome);
+        }
+        certain
+    }
+
+    fn find(&mut self, strategy: StrategyName, bounds: Bounds) -> Option<Outcome> {
         let Inquiry { trial, order, .. } = *self;
         let widened = || trial.on_timeline(&Timeline::loose(trial.log, trial.log.ops(), order.skew), bounds);
 
@@ -147,13 +157,18 @@ impl<'a> Inquiry<'a> {
             return Some(outcome);
         }
 
+        self.withdraw(outcome);
+        None
+    }
+
+    /// Keeps an outcome that proves nothing as the doubt.
+    fn withdraw(&mut self, outcome: Outcome) {
         self.doubt = Some(if outcome.is_invalid() {
-            let doubt = trial.undecided(certainty::doubt(&outcome.judgement.verdict));
+            let doubt = self.trial.undecided(certainty::doubt(&outcome.judgement.verdict));
             Outcome { withdrawn: Some(outcome.evidence.shown), ..doubt }
         } else {
             outcome
         });
-        None
     }
 
     /// Returns the result if no strategy has decided.

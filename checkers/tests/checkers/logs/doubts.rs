@@ -31,6 +31,17 @@ fn a_read_within_the_skew_does_not_hide_a_counter_that_forgets_an_addition_of_it
 }
 
 #[test]
+fn an_element_is_not_lost_if_a_read_that_shows_it_may_have_begun_last() {
+    let missed_at = |time: u64| {
+        let rows = format!("a,ok,add,7,10,12\nb,ok,read,[7],100,101\nc,ok,read,[],{time},{}\n", time + 1);
+        of_rows(&rows, Some("set-full"), 20)
+    };
+
+    assert!(!missed_at(105).starts_with("invalid"), "{}", missed_at(105));
+    assert_says(&missed_at(130), "invalid", "lost");
+}
+
+#[test]
 fn a_cycle_may_pass_through_the_order_of_two_clocks() {
     let row = |client: &str, step: Value, start: u64| {
         format!("{client},ok,txn,{},{start},{}\n", quoted(&json!([step])), start + 1)

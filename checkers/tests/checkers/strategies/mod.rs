@@ -124,6 +124,37 @@ fn exhaustive_search_alone() {
     assert_sound(StrategyName::ExhaustiveSearch, &[Model::Register], SHORT, BOTH);
 }
 
+/// The clocks of these logs are steady, so a violation has to stand under all constant offsets within the skew.
+#[test]
+fn pinned_clocks_alone() {
+    let mut is_proven = false;
+
+    cases(scaled(200, 5000), |rng| {
+        let model = *[Model::Register, Model::Set, Model::Lists].choose(rng).expect("there are models");
+        let count = rng.random_range(10..=14);
+        let log = Log::random(rng, model, count);
+
+        let mut request = logs::request(Some(model.name()), log.skew);
+        request.only_strategy = Some(StrategyName::PinnedClocks);
+        request.clock_drift = Some(1e-6);
+
+        let judged = logs::judge(&[&log.csv()], &request);
+        let verdict = &judged.judged.judgement.verdict;
+        if verdict.name() != "invalid" {
+            return "undecided";
+        }
+
+        let is_explained = log.corrections().any(|corrected| BruteForce::new(&corrected).is_innocent());
+        assert!(!is_explained, "{} with a skew of {}: {verdict}\n{}", model.name(), log.skew, log.csv());
+        assert_eq!(judged.strategy, Some(StrategyName::PinnedClocks));
+
+        is_proven = true;
+        "invalid"
+    });
+
+    assert!(is_proven, "it has proven no violation");
+}
+
 #[test]
 fn a_violation_that_the_known_order_forces_is_found_by_one_strategy() {
     let finders = [

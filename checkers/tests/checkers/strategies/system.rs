@@ -192,6 +192,22 @@ impl Log {
         Log { model, calls, skew: if model == Model::Sequential { 2 * skew } else { skew } }
     }
 
+    /// Returns the log without a skew, for each way to set its clocks within that of each other.
+    pub fn corrections(&self) -> impl Iterator<Item = Log> {
+        let steps = self.skew + 1;
+        let offset = move |number: u64, clock: usize| number / steps.pow(clock as u32) % steps;
+
+        // Only the differences count, so one clock can stay as it is.
+        let numbers = 0..steps.pow(CLIENTS as u32);
+        numbers.filter(move |number| (0..CLIENTS).any(|clock| offset(*number, clock) == 0)).map(move |number| {
+            let corrected = |call: &Call| {
+                let [start, end] = [call.start, call.end].map(|time| time + offset(number, call.clock));
+                Call { start, end, answer: call.answer.clone(), ..*call }
+            };
+            Log { model: self.model, calls: self.calls.iter().map(corrected).collect(), skew: 0 }
+        })
+    }
+
     pub fn csv(&self) -> String {
         let mut csv = "process,clock,type,f,argument,result,start_ns,end_ns\n".to_owned();
         for Call { client, clock, step, answer, start, end } in &self.calls {
