@@ -54,6 +54,18 @@ fn a_missing_offset_is_taken_from_another_operation() {
 }
 
 #[test]
+fn an_aborted_poll_does_not_prove_a_send_of_unknown_outcome() {
+    let operations = [
+        "0 send [[:send :k 7]] -> ok [[:send :k [0 7]]]",
+        "1 send [[:send :k 8]] -> info [[:send :k 8]]",
+        "2 txn [[:poll]] -> fail [[:poll {:k [[0 7] [1 8]]}]]",
+        "0 send [[:send :k 9]] -> ok [[:send :k [2 9]]]",
+        "3 poll [[:poll]] -> ok [[:poll {:k [[0 7] [2 9]]}]]",
+    ];
+    assert_verdict("kafka", &operations, "valid");
+}
+
+#[test]
 fn an_aborted_poll_has_to_be_repeated() {
     let aborted = "2 txn [[:poll]] -> fail [[:poll {:k [[0 7]]}]]";
     for (next, expected) in [("0 7", "valid"), ("1 8", "invalid: poll-skip"), ("2 9", "invalid: poll-skip")] {

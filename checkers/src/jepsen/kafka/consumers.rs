@@ -8,6 +8,7 @@
 //!   position is known has passed that message over.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -86,11 +87,10 @@ impl<'a, 'h> Consumers<'a, 'h> {
         [Some(key), None].iter().filter_map(|key| self.first_lost.get(key).copied()).min_by_key(|poll| poll.call)
     }
 
-    /// Returns true if a consumer has yet to get the message at a place, whatever answers were lost.
-    pub(super) fn awaits(&self, session: Process, key: &'a str, place: usize) -> bool {
-        let position = self.by_session.get(&session).and_then(|consumer| consumer.positions.get(key));
-        position.is_some_and(|position| position.ahead_until(usize::MAX).contains(&place))
-            && !self.lost_answers.has_unused(session, key)
+    /// Returns the places of the messages that a consumer has yet to get, whatever answers were lost.
+    pub(super) fn awaited(&self, session: Process, key: &'a str) -> Option<Range<usize>> {
+        let position = self.by_session.get(&session)?.positions.get(key)?;
+        (!self.lost_answers.has_unused(session, key)).then(|| position.ahead_until(usize::MAX))
     }
 
     fn assign(&self, consumer: &mut Consumer<'a, 'h>, keys: &'a FxHashSet<String>, operation: Operation<'h>) {

@@ -148,12 +148,12 @@ impl<'h> Logs<'h> {
         }
 
         // A poll returns only what is in the log, even if its transaction is aborted later. Whether it may see a send
-        // that is aborted, too, is left open, as in Jepsen.
+        // that is aborted, too, is left open, as in Jepsen. So it does not prove that one of unknown outcome has happened.
         for batch in batches.iter().filter(|batch| batch.operation.outcome() != Outcome::Ok) {
             for message in batch.polled.iter().flatten() {
                 let Some(delivery) = self.deliveries.get_mut(&message.name()) else { continue };
                 delivery.may_be_polled |= batch.operation.outcome() == Outcome::Info;
-                if delivery.sent.is_some_and(|sent| sent.outcome() != Outcome::Fail) {
+                if delivery.is_committed {
                     self.put(message, batch.operation);
                 }
             }

@@ -1,6 +1,7 @@
 //! Messages that were sent and that no successful poll has returned. One is *lost* if consumers got past it, and
 //! *unseen* if one reached the end of its log. Neither holds if a [lost answer](super::consumers) may have consumed it.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -43,7 +44,7 @@ pub(super) fn lost_write<'h>(key: &str, missing: &Missing<'h>, poll: Operation<'
 }
 
 /// Finds a message that was acknowledged before the last poll of one of its consumers, which returned nothing. That
-/// counts only if the polls of its partition have brought nothing new for `quiet_time`.
+/// counts only if polls have brought nothing new for `quiet_time`.
 pub(super) fn unseen<'a, 'h>(
     logs: &'a Logs<'h>,
     consumers: &Consumers<'a, 'h>,
@@ -56,11 +57,16 @@ pub(super) fn unseen<'a, 'h>(
     unpolled.find_map(|(sent, message)| {
         let Message { key, value, .. } = message;
         let place = consumers.partitions.get(key.as_str()).and_then(|partition| partition.place(message));
-        let is_awaited = |poll: &Operation<'h>| place.is_some_and(|at| consumers.awaits(poll.session(), key, at));
-        let is_undoubted = !may_be_consumed(logs, consumers, message);
+        let Ends { all, awaiting } = ends.get(key.as_str())?;
 
-        let mut polls = ends.get(key.as_str())?.iter().filter(|poll| sent.ret < Some(poll.call));
-        let poll = polls.rfind(|poll| is_undoubted || is_awaited(poll))?;
+        let is_later = |poll: &&Operation<'h>| sent.ret < Some(poll.call);
+        let poll = if may_be_consumed(logs, consumers, message) {
+            let mut later = awaiting.iter().rev().take_while(|(poll, _)| is_later(&poll));
+            later.find(|(_, awaited)| place.is_some_and(|at| awaited.contains(&at))).map(|(poll, _)| poll)?
+        } else {
+            all.last().filter(is_later)?
+        };
+
         let reason = format!(
             "unseen: {value} was sent to {key} ({}) and never polled, although process {} polled until nothing came ({})",
             sent.events(),
@@ -100,13 +106,19 @@ fn unpolled<'a, 'h>(logs: &'a Logs<'h>) -> impl Iterator<Item = (Operation<'h>, 
     sent.filter(|(_, message)| logs.deliveries.get(&message.name()).is_none_or(|delivery| delivery.polled.is_none()))
 }
 
-/// Returns the polls with which consumers have ended empty-handed, for each partition whose polls have brought nothing
-/// new for `quiet_time`.
+/// The polls with which the consumers of a partition have ended empty-handed, in the order of their calls.
+struct Ends<'h> {
+    all: Vec<Operation<'h>>,
+    /// Those whose consumers certainly still wait for some places, with these.
+    awaiting: Vec<(Operation<'h>, Range<usize>)>,
+}
+
+/// Returns those of each partition that have come `quiet_time` after the last news.
 fn ends_of_logs<'a, 'h>(
     logs: &Logs<'h>,
     consumers: &Consumers<'a, 'h>,
     quiet_time: Duration,
-) -> FxHashMap<&'a str, Vec<Operation<'h>>> {
+) -> FxHashMap<&'a str, Ends<'h>> {
     let news = LastNews::of(logs);
     let mut ends: FxHashMap<&str, Vec<Operation<'h>>> = FxHashMap::default();
     let mut quiet_polls: FxHashMap<&str, usize> = FxHashMap::default();
@@ -120,9 +132,12 @@ fn ends_of_logs<'a, 'h>(
         }
     }
 
-    for (key, polls) in &mut ends {
-        polls.retain(|poll| news.is_long_before(poll, quiet_polls[key], quiet_time));
-        polls.sort_by_key(|poll| poll.call);
-    }
-    ends
+    let of_partition = |(key, mut all): (&'a str, Vec<Operation<'h>>)| {
+        all.retain(|poll| news.is_long_before(poll, quiet_polls[key], quiet_time));
+        all.sort_by_key(|poll| poll.call);
+
+        let awaiting = all.iter().filter_map(|poll| Some((*poll, consumers.awaited(poll.session(), key)?))).collect();
+        (key, Ends { all, awaiting })
+    };
+    ends.into_iter().map(of_partition).collect()
 }
