@@ -60,6 +60,16 @@ fn a_release_by_another_process_is_not_left_out() {
 }
 
 #[test]
+fn a_release_by_another_process_does_not_stop_the_proof_in_a_long_history() {
+    let round =
+        |at: u64| format!("a,ok,acquire,,{},{}\nb,ok,release,,{},{}\n", 4 * at, 4 * at + 1, 4 * at + 2, 4 * at + 3);
+    let rows = String::from_iter((0..4000).map(round)) + "a,ok,acquire,,20000,20001\nc,ok,acquire,,20002,20003\n";
+
+    let proof = verified(&rows, "mutex", 0).proof;
+    assert!(matches!(proof, Some(Ok(Proof::Contradiction { .. }))), "{proof:?}");
+}
+
+#[test]
 fn a_release_that_is_repeated_after_a_timeout_is_not_blamed() {
     let history = in_turn(&[
         "1 acquire null ok",

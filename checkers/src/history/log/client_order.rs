@@ -4,6 +4,8 @@
 //! [widened](super::resolution), its calls may overlap unseen, and that order is *doubtful*. So is the order of a client
 //! that has overlapping calls at another time.
 
+use std::ops::Range;
+
 use rustc_hash::FxHashSet;
 
 use super::OperationLog;
@@ -37,7 +39,13 @@ pub(super) struct ClientOrder {
     pub(super) hubs: Vec<Hub>,
 }
 
-/// The calls that a hub follows, in increasing rank.
+impl ClientOrder {
+    fn add_edge(&mut self, from: OpId, to: OpId) {
+        self.edges.push(Edge { to, from, relation: Relation::Process });
+    }
+}
+
+/// The calls that a hub follows.
 pub(super) struct Hub(Vec<OpId>);
 
 impl Hub {
@@ -81,6 +89,23 @@ impl Call {
             self.widening == earlier.widening && earlier.start < self.start && earlier.end < self.end;
         is_possible && (are_apart || are_times_in_order)
     }
+}
+
+/// The calls of a client that share a coarse time, each no earlier than the one before it. A later call follows a prefix
+/// of them, which a binary search finds.
+struct Step(Vec<Call>);
+
+impl Step {
+    fn last(&self) -> &Call {
+        self.0.last().expect("no step is empty")
+    }
+}
+
+/// Some successive calls of the step that begins with this node.
+#[derive(Clone, PartialEq, Eq)]
+struct StepPart {
+    step: OpId,
+    places: Range<usize>,
 }
 
 impl OperationLog {
@@ -252,49 +277,82 @@ impl OperationLog {
 
     /// Orders the sorted calls of a client that waits for its answers, apart from some pairs that overlap nevertheless.
     fn link(&self, calls: &[Call], overlaps: &FxHashSet<[OpId; 2]>, order: &mut ClientOrder) {
+        let overlapping = FxHashSet::from_iter(overlaps.iter().map(|[_, later]| *later));
+
         // The calls that have ended as they are written, and whose last tick has not passed.
-        let mut ended: Vec<Call> = Vec::new();
+        let mut ended: Vec<Step> = Vec::new();
+        // The last hub, with the parts of those steps that it follows.
+        let mut shared: Option<(Vec<StepPart>, OpId)> = None;
 
         // Operations that took no time at the same moment have no order among them.
         let groups = Vec::from_iter(calls.chunk_by(|one, other| (one.start, one.end) == (other.start, other.end)));
 
         for (alike, earliest_start) in groups.iter().zip(self.earliest_starts(&groups)) {
             // The clock orders calls that are apart even as they were widened.
-            let first_start = alike.iter().map(|call| self.node(call.node).start).min();
-            let is_in_last_tick = |call: &&Call| Some(self.node(call.node).end) >= first_start;
+            let first_start = alike.iter().map(|call| self.node(call.node).start).min().expect("no group is empty");
 
             // A call without an end may rank before one that began earlier, and that still needs these.
             if alike.iter().any(|call| self.has_end(call)) {
-                ended.retain(|call| self.node(call.node).end >= earliest_start);
+                ended.retain(|step| self.node(step.last().node).end >= earliest_start);
             }
 
             for later in *alike {
-                let is_source = |earlier: &&Call| {
-                    later.follows(earlier)
-                        && self.node(earlier.node).clock == self.node(later.node).clock
-                        && !overlaps.contains(&[earlier.node, later.node])
-                };
-                let sources = ended.iter().filter(is_in_last_tick).filter(is_source).map(|call| call.node);
-                self.add_edges(sources.collect(), later.node, order);
+                let parts = Vec::from_iter(ended.iter().map(|step| self.followed_part(step, later, first_start)));
+                let is_usual = !overlapping.contains(&later.node);
+                let followed = Vec::from_iter(parts.iter().filter(|part| !part.places.is_empty()).cloned());
+
+                // The calls of one coarse step mostly follow the same ones.
+                if let Some((_, hub)) = shared.as_ref().filter(|(known, _)| is_usual && *known == followed) {
+                    order.add_edge(*hub, later.node);
+                    continue;
+                }
+
+                let sources = ended.iter().zip(parts).flat_map(|(step, part)| &step.0[part.places]);
+                let sources = sources.map(|call| call.node).filter(|source| !overlaps.contains(&[*source, later.node]));
+                if let Some(hub) = self.add_edges(sources.collect(), later.node, order).filter(|_| is_usual) {
+                    shared = Some((followed, hub));
+                }
             }
-            ended.extend(alike.iter().filter(|call| self.has_end(call)));
+
+            for call in alike.iter().filter(|call| self.has_end(call)) {
+                match ended.iter_mut().rfind(|step| self.continues(step, call)) {
+                    Some(step) => step.0.push(*call),
+                    None => ended.push(Step(vec![*call])),
+                }
+            }
         }
     }
 
-    /// Lets a call follow others. The calls of one coarse step mostly follow the same ones, and then share a hub.
-    fn add_edges(&self, sources: Vec<OpId>, to: OpId, order: &mut ClientOrder) {
-        let edge = |from: OpId, to: OpId| Edge { to, from, relation: Relation::Process };
+    /// Returns true if a call can be the next of a step.
+    fn continues(&self, step: &Step, call: &Call) -> bool {
+        let last = step.last();
+        let [last_op, op] = [last, call].map(|call| self.node(call.node));
+
+        let shares_time = last.start == call.start || last.end == call.end;
+        let is_no_earlier = last.start <= call.start && last.end <= call.end && last_op.end <= op.end;
+        shares_time && is_no_earlier && last.widening == call.widening && last_op.clock == op.clock
+    }
+
+    /// Returns the calls of a step that a later one follows, without those that have ended before `first_start`.
+    fn followed_part(&self, step: &Step, later: &Call, first_start: i64) -> StepPart {
+        let has_same_clock = self.node(step.last().node).clock == self.node(later.node).clock;
+        let first = step.0.partition_point(|call| self.node(call.node).end < first_start);
+        let end = step.0.partition_point(|call| has_same_clock && later.follows(call));
+        StepPart { step: step.0[0].node, places: first..end.max(first) }
+    }
+
+    /// Lets a call follow others. Returns the hub that joins them, if they are many.
+    fn add_edges(&self, sources: Vec<OpId>, to: OpId, order: &mut ClientOrder) -> Option<OpId> {
         if sources.len() <= MAX_DIRECT {
-            return order.edges.extend(sources.into_iter().map(|from| edge(from, to)));
+            sources.into_iter().for_each(|from| order.add_edge(from, to));
+            return None;
         }
 
-        let first_hub = self.ops().end + self.relays.len() as OpId;
-        if order.hubs.last().is_none_or(|hub| hub.0 != sources) {
-            let hub = first_hub + order.hubs.len() as OpId;
-            order.edges.extend(sources.iter().map(|from| edge(*from, hub)));
-            order.hubs.push(Hub(sources));
-        }
-        order.edges.push(edge(first_hub + order.hubs.len() as OpId - 1, to));
+        let hub = self.ops().end + (self.relays.len() + order.hubs.len()) as OpId;
+        sources.iter().for_each(|from| order.add_edge(*from, hub));
+        order.add_edge(hub, to);
+        order.hubs.push(Hub(sources));
+        Some(hub)
     }
 
     /// Returns true for the node of an operation or a relay, and false for a hub.
