@@ -49,6 +49,9 @@ pub struct Substitute {
     pub part: String,
     /// Its kind.
     pub kind: String,
+    /// The further faults that have to come with it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub with: Vec<String>,
 }
 
 impl Needs {
@@ -103,12 +106,25 @@ impl Need {
     /// Says that it or one of its substitutes has to come.
     fn choice(&self, is_needed: bool) -> String {
         let shared_kind = self.kind.as_ref().filter(|kind| self.instead.iter().all(|other| other.kind == **kind));
-        let noun = shared_kind.map_or_else(|| "fault".to_owned(), |kind| format!("`{kind}`"));
+        let noun = match shared_kind {
+            _ if self.instead.iter().any(|other| !other.with.is_empty()) => "cause".to_owned(),
+            Some(kind) => format!("`{kind}`"),
+            None => "fault".to_owned(),
+        };
         let verb = if is_needed { "is" } else { "may be" };
         let (any, none) = if self.instead.len() == 1 { ("either", "neither") } else { ("any of these", "none") };
 
-        let others: String = self.instead.iter().flat_map(|other| [" or `", &other.part, "`"]).collect();
+        let others: String = self.instead.iter().map(|other| format!(" or {}", other.words())).collect();
         format!("one {noun} {verb} needed; {any} will do: `{}`{others}; with {none}, {} fail", self.part, self.without)
+    }
+}
+
+impl Substitute {
+    fn words(&self) -> String {
+        match self.with.is_empty() {
+            true => format!("`{}`", self.part),
+            false => format!("`{}` together with `{}`", self.part, self.with.join("` and `")),
+        }
     }
 }
 
@@ -131,6 +147,15 @@ mod tests {
     #[test]
     fn a_rare_failure_takes_more_runs_to_tell_need_from_luck() {
         assert_eq!([4, 2, 1, 0].map(|failed| Tries { failed, runs: 4 }.runs_beyond_luck()), [2, 4, 9, u32::MAX]);
+    }
+
+    #[test]
+    fn two_faults_that_replace_one_are_named_together() {
+        let both = Substitute { part: "kill 1".to_owned(), kind: "kill".to_owned(), with: vec!["kill 2".to_owned()] };
+        let need = Need { instead: vec![both], ..Need::new("pause".to_owned(), Tries { failed: 0, runs: 4 }) };
+
+        let expected = "one cause is needed; either will do: `pause` or `kill 1` together with `kill 2`; with neither";
+        assert!(need.choice(true).starts_with(expected), "{}", need.choice(true));
     }
 
     #[test]

@@ -75,17 +75,16 @@ fn find(
     let spare: Vec<usize> = all.into_iter().filter(|fault| !smallest.contains(fault)).collect();
     let mut parts = Vec::new();
     for &fault in &smallest {
-        let kind = reproduction.kind(fault);
-
-        // A fault of the same kind is the most likely to do the same.
-        let (alike, unlike): (Vec<usize>, _) = spare.iter().partition(|other| reproduction.kind(**other) == kind);
-        let instead = subsets::substitutes(&smallest, fault, &[alike, unlike].concat(), tries, experiments)?;
-        let substitute =
-            |other| Substitute { part: reproduction.describe(other), kind: reproduction.kind(other).to_owned() };
+        let instead = subsets::substitutes(&smallest, fault, &spare, tries, experiments)?;
+        let substitute = |faults: Vec<usize>| Substitute {
+            part: reproduction.describe(faults[0]),
+            kind: reproduction.kind(faults[0]).to_owned(),
+            with: faults[1..].iter().map(|other| reproduction.describe(*other)).collect(),
+        };
 
         parts.push(Need {
             part: reproduction.describe(fault),
-            kind: Some(kind.to_owned()),
+            kind: Some(reproduction.kind(fault).to_owned()),
             without: experiments.tries(&subsets::without(&smallest, fault)),
             instead: instead.into_iter().map(substitute).collect(),
         });

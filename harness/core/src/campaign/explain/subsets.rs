@@ -5,8 +5,7 @@
 
 use grudge_testbed::console::exit::Failure;
 
-/// The most faults that are tried in the place of one, and the most that are named as able to take it.
-const MAX_CANDIDATES: usize = 8;
+/// The most ways to replace one fault that are named.
 const MAX_SUBSTITUTES: usize = 3;
 
 /// Runs a test with some of its faults, which are given by their indices in ascending order.
@@ -77,35 +76,47 @@ fn smaller_elsewhere(all: &[usize], found: &[usize], oracle: &mut dyn Oracle) ->
     Ok(None)
 }
 
-/// Returns some of the `spare` faults with which a set fails as well, each in the place of its `fault`. The first ones
-/// are tried first.
+/// Returns some sets of the `spare` faults, with each of which in the place of its `fault` a set fails as well. Most have
+/// only one member.
 pub(super) fn substitutes(
     set: &[usize],
     fault: usize,
     spare: &[usize],
     tries: u32,
     oracle: &mut dyn Oracle,
-) -> Result<Vec<usize>, Failure> {
-    let with = |added: &[usize]| {
-        let mut faults = [&without(set, fault), added].concat();
-        faults.sort_unstable();
-        faults
-    };
-
-    // If all of them together cannot take its place, one alone hardly can.
+) -> Result<Vec<Vec<usize>>, Failure> {
+    let with_rest = &mut WithFaults { faults: without(set, fault), oracle };
+    let mut spare = spare.to_vec();
     let mut found = Vec::new();
-    if spare.is_empty() || !oracle.fails(&with(spare), tries)? {
-        return Ok(found);
-    }
 
-    for candidate in spare.iter().take(MAX_CANDIDATES) {
-        if found.len() < MAX_SUBSTITUTES && oracle.fails(&with(&[*candidate]), tries)? {
-            found.push(*candidate);
+    while found.len() < MAX_SUBSTITUTES && !spare.is_empty() && with_rest.fails(&spare, tries)? {
+        let substitute = reduced(&reduced(&spare, 1, with_rest)?, tries, with_rest)?;
+
+        // The rest has then failed by itself, although it had passed before.
+        if substitute.is_empty() {
+            break;
         }
+
+        spare.retain(|other| !substitute.contains(other));
+        found.push(substitute);
     }
 
     found.sort_unstable();
     Ok(found)
+}
+
+/// Runs each test with some further faults.
+struct WithFaults<'o> {
+    faults: Vec<usize>,
+    oracle: &'o mut dyn Oracle,
+}
+
+impl Oracle for WithFaults<'_> {
+    fn fails(&mut self, faults: &[usize], tries: u32) -> Result<bool, Failure> {
+        let mut all = [&self.faults, faults].concat();
+        all.sort_unstable();
+        self.oracle.fails(&all, tries)
+    }
 }
 
 /// Returns a set without one of its faults.
@@ -148,7 +159,14 @@ mod tests {
     fn of_two_faults_that_each_suffice_one_stays_and_the_other_can_take_its_place() {
         let test = &mut Causes::new(&[&[0], &[2]]);
         assert_eq!(smallest_of(3, test), [0]);
-        assert_eq!(substitutes(&[0], 0, &[1, 2], 4, test).expect("nothing is run"), [2]);
+        assert_eq!(substitutes(&[0], 0, &[1, 2], 4, test).expect("nothing is run"), [[2]]);
+    }
+
+    #[test]
+    fn a_substitute_is_found_among_many_faults_and_may_have_several() {
+        let test = &mut Causes::new(&[&[0], &[30], &[5, 17]]);
+        let found = substitutes(&[0], 0, &Vec::from_iter(1..=30), 4, test).expect("nothing is run");
+        assert_eq!(found, [vec![5, 17], vec![30]]);
     }
 
     #[test]
