@@ -8,7 +8,6 @@ use std::io;
 use std::os::fd::RawFd;
 
 use nix::libc;
-use nix::sys::signal::{SigHandler, Signal, signal};
 
 /// Lets no program that this process starts inherit a descriptor beyond its standard streams. They stay open in this
 /// process, since an argument such as `/dev/fd/63` may name one.
@@ -27,8 +26,8 @@ pub(crate) fn withhold_descriptors() -> io::Result<()> {
 ///
 /// It makes only system calls, so it can be called between fork and exec.
 pub fn reset_signals() {
-    for one in Signal::iterator() {
-        // SAFETY: no handler is installed. The kernel refuses only the signals that nobody can ignore.
-        let _ = unsafe { signal(one, SigHandler::SigDfl) };
+    for number in 1..=libc::SIGRTMAX() {
+        // SAFETY: no handler is installed. Only the signals that nobody can ignore are refused, and those of the C library.
+        unsafe { libc::signal(number, libc::SIG_DFL) };
     }
 }

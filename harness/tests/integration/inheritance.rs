@@ -14,8 +14,8 @@ use crate::binary::{self, printed};
 /// The commands that run a test, on real processes and in simulation.
 const WORLDS: &[&str] = if cfg!(target_arch = "x86_64") { &["test", "sim"] } else { &["test"] };
 
-/// Shell commands after which a program inherits a descriptor and two ignored signals.
-const CARELESS_CALLER: &str = "exec 7<test.toml; trap '' HUP QUIT";
+/// Shell commands after which a program inherits a descriptor and three ignored signals, one of them a real-time signal.
+const CARELESS_CALLER: &str = "exec 7<test.toml; trap '' HUP QUIT 40";
 
 /// A shell script that describes what it has inherited. Each line begins with its argument.
 const WITNESS: &str = r#"
@@ -102,13 +102,13 @@ fn mask(log: &str, name: &str) -> u64 {
 #[test]
 fn nodes_and_actions_inherit_no_descriptor_and_no_ignored_signal() {
     let Some(_turn) = binary::turn("inheritance") else { return };
-    let hangup_and_quit = 0b101;
+    let trapped = 0b101 | 1 << 39;
 
     for world in WORLDS {
         let log = witnessed(world);
         for program in ["node", "action"] {
             assert_eq!(field(&log, &format!("{program} descriptor")), "closed", "{world}:\n{log}");
-            assert_eq!(mask(&log, &format!("{program} SigIgn")) & hangup_and_quit, 0, "{world}:\n{log}");
+            assert_eq!(mask(&log, &format!("{program} SigIgn")) & trapped, 0, "{world}:\n{log}");
         }
     }
 }
@@ -173,6 +173,27 @@ fn a_simulation_is_the_same_whatever_its_caller_has_left_open() {
 
     let digest = |prelude| project.run("sim", prelude)["environment"]["world"]["digest"].as_str().map(str::to_owned);
     assert_eq!(digest("true").expect("a simulation has a digest"), digest(CARELESS_CALLER).expect("so has this one"));
+}
+
+#[test]
+fn a_loss_of_power_spares_the_project_of_a_program_that_lies_elsewhere_than_its_test() {
+    let Some(_turn) = binary::turn("inheritance") else { return };
+    let keys = "time = '1s'\nscript = [{ when = { at = '100ms' }, fault.power = 'all', hold = '10ms' }]";
+    let project = Project::new(keys, "START", "");
+
+    let other = tempfile::tempdir_in("/tmp").expect("a temporary folder");
+    let script = other.path().join("start.sh");
+    let start =
+        format!("cat $0-mark; echo kept >$0-mark; sync; exec python3 {}/server.py $1 $2", project.0.path().display());
+    fs::write(&script, start).expect("a temporary file");
+
+    let file = project.0.path().join("test.toml");
+    let test = fs::read_to_string(&file).expect("it was written");
+    let test = test.replace(r#""-c", '''START'''"#, &format!(r#""{}", "{{ip}}", "{{data}}""#, script.display()));
+    fs::write(file, test).expect("a temporary file");
+
+    project.run("test", "true");
+    assert!(project.log("test").lines().any(|line| line == "kept"), "{}", project.log("test"));
 }
 
 #[test]

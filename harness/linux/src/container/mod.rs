@@ -107,8 +107,8 @@ pub struct Machine {
     pub hosts: Option<PathBuf>,
     /// Set if the node's files lie on the disk layer.
     pub has_disk_layer: bool,
-    /// The folder of the file that describes the node's system. A loss of power does not empty it, wherever it lies.
-    pub project: Option<PathBuf>,
+    /// Paths in the project of the node's system. A loss of power does not empty that, wherever it lies.
+    pub project: Vec<PathBuf>,
 }
 
 /// A report of `grudge container`: one line of JSON.

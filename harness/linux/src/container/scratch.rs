@@ -34,7 +34,14 @@ impl Scratch {
     pub fn machine(&self, name: &str, home: &Path) -> io::Result<Machine> {
         let scratch = self.folder.join(name);
         fs::create_dir(&scratch)?;
-        Ok(Machine { name: None, home: home.to_owned(), scratch, hosts: None, has_disk_layer: false, project: None })
+        Ok(Machine {
+            name: None,
+            home: home.to_owned(),
+            scratch,
+            hosts: None,
+            has_disk_layer: false,
+            project: Vec::new(),
+        })
     }
 
     /// Lets all processes of the sandbox resolve the names of these nodes: a node may send clients to another by name.

@@ -83,8 +83,8 @@ pub struct NodeStart {
     pub setup: Vec<String>,
     pub user: Option<String>,
     pub service: Service,
-    /// The folder of the file that describes its system.
-    pub project: Option<PathBuf>,
+    /// The paths that show where the project of its system lies.
+    pub project: Vec<PathBuf>,
     /// Other files and folders to which it writes logs.
     pub logs: Vec<PathBuf>,
     /// The paths of those `files` that contain a secret.
@@ -193,7 +193,7 @@ fn start(
         setup: line_if(id.0 == 1, &system.setup),
         user: system.node_user(),
         service: system.service(&context)?,
-        project: spec.system.own_folder(),
+        project: spec.system.project_paths(),
         logs: system.log_files(&context),
         secret_files: system.secret_files(&context),
         files: system.files(&context),

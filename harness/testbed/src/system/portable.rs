@@ -46,7 +46,18 @@ pub struct StartCommand {
 impl System {
     /// Returns the file of a program for Maelstrom: its script if an interpreter runs one, or else its binary.
     pub fn maelstrom_program(&self) -> Option<PathBuf> {
-        let (binary, arguments) = self.command.split_first().filter(|_| self.is_maelstrom())?;
+        self.program().filter(|_| self.is_maelstrom())
+    }
+
+    /// Returns the files and folders that show where the user keeps the project. A description may lie elsewhere than its
+    /// program, or be `like` one that does.
+    pub fn project_paths(&self) -> Vec<PathBuf> {
+        self.own_folder().into_iter().chain(self.program().filter(|program| program.is_absolute())).collect()
+    }
+
+    /// Returns the script that its command runs, or else the binary.
+    fn program(&self) -> Option<PathBuf> {
+        let (binary, arguments) = self.command.split_first()?;
         let name = binary.rsplit('/').next()?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
 
         let script = arguments.iter().find(|argument| INTERPRETERS.contains(&name) && argument.starts_with('/'));
