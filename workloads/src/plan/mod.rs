@@ -11,8 +11,7 @@ mod model;
 mod retry;
 #[cfg(test)]
 mod tests;
-
-use std::sync::{Arc, Mutex};
+mod without_last;
 
 use crate::check::Check;
 use crate::generator::Build;
@@ -26,7 +25,7 @@ pub use last_reads::Objects;
 use last_reads::WithLastReads;
 pub(crate) use model::Searched;
 pub use model::{Call, Model};
-use retry::{Shared, UntilFirstOk};
+use without_last::{Shared, UntilServed};
 
 /// The operations of a workload, and the checks of their history.
 pub struct Plan {
@@ -49,7 +48,8 @@ impl Plan {
     /// Sets what each worker does after the last fault has healed. It repeats each operation until that succeeds, and
     /// the system has recovered if all workers finish within `--recovery`.
     ///
-    /// Without it, each worker goes on with the main operations until one has succeeded.
+    /// Without it, each worker goes on with the main operations until one has succeeded, and for as long as one that used
+    /// to succeed gets no answer.
     #[must_use]
     pub fn finally(self, last: Gen) -> Plan {
         Plan { last: Some(last), ..self }
@@ -85,10 +85,16 @@ impl Plan {
     pub fn build(mut self, setup: &Setup<'_>) -> Behaviour {
         let mut scope = Scope::of_run(setup.options);
         let main = NotingKeys::new(self.main.start(&mut scope), &scope).boxed();
-        let main = Shared(Arc::new(Mutex::new(main)));
+        let main = Shared::new(main);
+
+        let mut of_last_phase = Vec::new();
         let mut liveness = match self.last {
             Some(last) => last.until_ok().each_worker().start(&mut scope),
-            None => UntilFirstOk::new(main.clone()).patient(RETRY_PAUSE).boxed(),
+            None => {
+                let until_served = UntilServed::new(main.clone(), setup.options.recovery());
+                of_last_phase.push(until_served.check());
+                until_served.patient(RETRY_PAUSE).boxed()
+            }
         };
 
         if self.objects.is_some() {
@@ -99,7 +105,7 @@ impl Plan {
         }
 
         let liveness = LastPhase::new(liveness, setup.options.recovery());
-        let of_last_phase = liveness.check();
+        of_last_phase.push(liveness.check());
         let main = setup.options.timed(main.boxed());
         let mut behaviour = Behaviour { main, liveness: liveness.boxed(), checks: self.checks };
 
@@ -112,8 +118,8 @@ impl Plan {
             behaviour = behaviour.passing_over(name);
         }
 
-        // This check comes last, so that no allowed loss of writes excuses it.
-        behaviour.checks.push(of_last_phase);
+        // These checks come last, so that no allowed loss of writes excuses them.
+        behaviour.checks.extend(of_last_phase);
         behaviour
     }
 }

@@ -1,7 +1,6 @@
-//! Generators that go on until an operation has succeeded.
+//! The generator that goes on until an operation has succeeded.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, Kind};
@@ -50,51 +49,6 @@ impl Generator<Invocation> for UntilOk {
                 Kind::Fail | Kind::Info => attempt.is_running = false,
             }
         }
-        self.inner.update(now, worker, event);
-    }
-}
-
-/// A generator that two phases use in turn.
-#[derive(Clone)]
-pub(super) struct Shared(pub Arc<Mutex<Boxed<Invocation>>>);
-
-impl Generator<Invocation> for Shared {
-    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).next(now, worker)
-    }
-
-    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).update(now, worker, event);
-    }
-}
-
-/// Ends for each worker at its first success.
-pub(super) struct UntilFirstOk {
-    inner: Shared,
-    succeeded: BTreeSet<Worker>,
-}
-
-impl UntilFirstOk {
-    pub(super) fn new(inner: Shared) -> UntilFirstOk {
-        UntilFirstOk { inner, succeeded: BTreeSet::new() }
-    }
-}
-
-impl Generator<Invocation> for UntilFirstOk {
-    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        if self.succeeded.contains(&worker) {
-            return Next::Done;
-        }
-
-        // A worker must not wait for the end of a phase that the finished ones will never reach.
-        match self.inner.next(now, worker) {
-            Next::Wait if !self.succeeded.is_empty() => Next::Done,
-            next => next,
-        }
-    }
-
-    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        self.succeeded.extend(worker.filter(|_| event.kind == Kind::Ok));
         self.inner.update(now, worker, event);
     }
 }

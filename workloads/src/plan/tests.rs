@@ -5,6 +5,7 @@ use grudge_checkers::history::{Event, History, Kind, Process};
 
 use super::*;
 use crate::check::check_all;
+use crate::generator::Worker;
 use crate::generator::simulate::simulate;
 use crate::operation::{Invocation, Outcome};
 use crate::workload::Options;
@@ -125,6 +126,40 @@ fn a_last_phase_that_is_empty_or_too_long_is_unknown() {
 
         assert_eq!(check_all(vec![phase.check()], &history).first().map(|check| check.verdict.name()), verdict);
     }
+}
+
+/// Runs a plan without a last phase, in which every `write` from the 30th on has no answer until that one. Returns the
+/// reason of its doubt, if it has one.
+fn doubt_about_writes(main: &Gen, answered_again: u32) -> Option<String> {
+    let mut writes = 0;
+    let mut system = |_: Duration, _: Worker, operation: &Invocation| {
+        writes += u32::from(operation.f == "write");
+        let hangs = operation.f == "write" && (30..answered_again).contains(&writes);
+        (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
+    };
+
+    let main = Shared::new(main.start(&mut scope(1)));
+    simulate(&mut main.clone().limit(100), WORKERS, &mut system);
+
+    let mut last = UntilServed::new(main, Duration::from_secs(10));
+    let history = simulate(&mut last, WORKERS, &mut system);
+    check_all(vec![last.check()], &history).first().and_then(|check| check.verdict.reason().map(str::to_owned))
+}
+
+#[test]
+fn without_a_last_phase_writes_that_hang_beside_reads_are_a_doubt() {
+    let doubt = doubt_about_writes(&Gen::mix([repeat("read"), repeat("write")]), u32::MAX);
+    assert!(doubt.as_ref().is_some_and(|reason| reason.starts_with("`write` used to succeed")), "{doubt:?}");
+}
+
+#[test]
+fn without_a_last_phase_writes_that_come_back_are_no_doubt() {
+    assert_eq!(doubt_about_writes(&Gen::mix([repeat("read"), repeat("write")]), 90), None);
+}
+
+#[test]
+fn without_a_last_phase_an_operation_that_is_never_drawn_again_is_no_doubt() {
+    assert_eq!(doubt_about_writes(&Gen::phases([repeat("write").limit(40), repeat("read")]), u32::MAX), None);
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
