@@ -16,9 +16,14 @@ def own_assertion(error: BaseException) -> BaseException | None:
     if _is_own_assertion(error):
         return error
 
-    members = getattr(error, "exceptions", ())
-    found = (own_assertion(member) for member in members) if isinstance(members, tuple) else ()
+    found = (own_assertion(member) for member in members_of(error))
     return next((assertion for assertion in found if assertion is not None), None)
+
+
+def members_of(error: BaseException) -> tuple[BaseException, ...]:
+    """Returns the exceptions of a group, such as the tasks of a `TaskGroup` raise; none for any other exception."""
+    members = getattr(error, "exceptions", ())
+    return members if isinstance(members, tuple) else ()
 
 
 def _is_own_assertion(error: BaseException) -> bool:

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Collection
 from typing import Any
 
-from .assertions import describe_exception, own_assertion, violation_of
+from .assertions import describe_exception, members_of, own_assertion, violation_of
 from .checks import Call, History, Illegal, Operation, Undecided, Violation
 from .client import Client, Fail, Info, Node
 from .generators import Dice, Gen, Op, Script, encode
@@ -97,6 +97,8 @@ class Worker:
             return False
         if isinstance(error, (Fail, Info, self.client.errors)):
             return True
+        if members := members_of(error):
+            return all(isinstance(member, Exception) and self.is_outcome(member) for member in members)
         return isinstance(error, OSError) and error.filename is None
 
 
@@ -110,13 +112,20 @@ def node_of(peer: Message) -> Node:
     return Node(peer["node"], host, int(port))
 
 
-def word_for(error: Exception) -> str:
+def first_of(error: BaseException) -> BaseException:
+    """Returns the exception that stands for a group. Other tasks may have had an effect, so a group is never a `Fail`."""
+    members = members_of(error)
+    return first_of(members[0]) if members else error
+
+
+def word_for(error: BaseException) -> str:
+    error = first_of(error)
     return str(error) if isinstance(error, (Fail, Info)) and error.args else type(error).__name__
 
 
 def error_fields(error: Exception) -> Message:
     """Returns the fields of an answer that describe an error, with its kind if the type of its cause tells that."""
-    cause = error.__cause__ or error
+    cause = first_of(error).__cause__ or first_of(error)
     if isinstance(cause, TimeoutError):
         return {"error": word_for(error), "error-kind": "timeout"}
     if isinstance(cause, ConnectionRefusedError):
@@ -124,22 +133,21 @@ def error_fields(error: Exception) -> Message:
     return {"error": word_for(error)}
 
 
-def names_in(declared: Collection[str]) -> list[str]:
+def names_in(declared: object) -> list[str]:
+    """Returns the operations in an attribute. A client may use its name for something else, which then lists none."""
     # Without its comma, a tuple of one name is a text, in which `in` would find parts of that name.
-    return [declared] if isinstance(declared, str) else list(declared)
+    if isinstance(declared, str):
+        return [declared]
+    return [name for name in declared if isinstance(name, str)] if isinstance(declared, Collection) else []
 
 
-def declaration_of(make_client: Callable[[], Client], attribute: str) -> list[str]:
-    """Returns the operations that the clients of a plan list in an attribute. A client is made only if its class does
-    not tell."""
-    declared = getattr(make_client, attribute, None)
-    if not isinstance(declared, (str, Collection)):
-        try:
-            declared = getattr(make_client(), attribute)
-        except Exception:  # noqa: BLE001
-            # The workers report that mistake, with its place.
-            declared = getattr(Client, attribute)
-    return names_in(declared or ())
+def example_of(make_client: Callable[[], Client]) -> object:
+    """Returns a client that is only asked what its operations do, since its constructor may say that."""
+    try:
+        return make_client()
+    except Exception:  # noqa: BLE001
+        # The workers report that mistake, with its place.
+        return make_client if isinstance(make_client, type) else Client
 
 
 class Planner:
@@ -153,14 +161,15 @@ class Planner:
         self.states = [States() for _ in plan.checks]
 
     def plan(self, _: Message) -> Message:
+        client = example_of(self.test.client)
         return {
             "main": self.describe(self.test.main),
             "last": self.describe(self.test.last),
             "checks": [self.describe_check(number) for number in range(len(self.states))],
             "integrity": self.test.integrity,
             "passed-over": self.test.passed_over,
-            "reads": declaration_of(self.test.client, "reads"),
-            "local": declaration_of(self.test.client, "local"),
+            "reads": names_in(getattr(client, "reads", Client.reads)),
+            "local": names_in(getattr(client, "local", Client.local)),
         }
 
     def describe_check(self, number: int) -> Message:

@@ -29,6 +29,14 @@ class Blind(Counter):
         return super().invoke(op)
 
 
+class BlindByInstance(Blind):
+    reads = ()
+    local = threading.local()
+
+    def __init__(self):
+        self.reads = ("get",)
+
+
 class Offline(Client):
     def invoke(self, op):
         return 1
@@ -59,6 +67,14 @@ class Grouping(Counter):
             assert super().invoke(op) < 5
         except AssertionError as failure:
             raise TaskFailures(failure) from None
+
+
+class InTasks(Counter):
+    def invoke(self, op):
+        try:
+            return super().invoke(op)
+        except OSError as error:
+            raise TaskFailures(TaskFailures(error)) from None
 
 
 class TaskFailures(Exception):
@@ -102,12 +118,14 @@ def sums_stay_small(history):
 adding = Plan(Counter, Gen.repeat(Op("add")), checks=[Check.invariant(always)])
 
 blind = adding._replace(client=lambda: Blind(), main=Gen.mix(adding.main, Gen.repeat(Op("get"))))
+blind_by_instance = blind._replace(client=BlindByInstance)
 offline = adding._replace(client=Offline, main=Gen.repeat(Op("assign")))
 caching = offline._replace(client=Caching)
 
 asserting = adding._replace(client=Asserting)
 with_unittest = adding._replace(client=WithUnittest)
 grouping = adding._replace(client=Grouping)
+in_tasks = adding._replace(client=InTasks)
 with_broken_library = adding._replace(client=WithBrokenLibrary)
 scripted = adding._replace(main=Gen.script(counting))
 

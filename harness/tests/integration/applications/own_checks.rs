@@ -21,6 +21,11 @@ fn a_read_that_never_succeeds_is_unknown_under_any_name() {
 }
 
 #[test]
+fn a_constructor_can_declare_reads_beside_an_attribute_that_is_no_declaration() {
+    expect("blind_by_instance", "pause", 2, &["no `get` succeeded"]);
+}
+
+#[test]
 fn an_operation_that_needs_no_server_is_suspect_under_any_name() {
     expect(
         "offline",
@@ -49,6 +54,11 @@ fn an_assertion_of_unittest_counts_like_an_assert() {
 #[test]
 fn an_assertion_in_a_group_of_exceptions_is_a_violation() {
     expect("grouping", "none", 1, &["test assertions: invalid", "assert super().invoke(op) < 5"]);
+}
+
+#[test]
+fn a_group_of_network_errors_is_an_outcome() {
+    expect("in_tasks", "kill", 0, &["ConnectionRefusedError"]);
 }
 
 #[test]
