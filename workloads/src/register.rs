@@ -28,11 +28,11 @@ use serde_json::{Value, json};
 
 use crate::check::{Check, INFORMATIONAL};
 use crate::client::Program;
-use crate::client::{Reads, http};
+use crate::client::Reads;
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
-use crate::operation::{Declaration, Invocation};
+use crate::operation::{Declaration, Invocation, STRANGE_VALUE};
 use crate::transactions::single_row::SingleRow;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
 
@@ -118,7 +118,7 @@ pub(crate) fn behaviour(setup: &Setup<'_>, reads: Reads, may_be_stale: bool) -> 
 
 /// Reports reads answered by neither a value nor nothing: a lost write may hide behind them.
 fn unreadable_answers(history: &History) -> Option<String> {
-    let unreadable = |event: &&Event| event.kind == Kind::Fail && event.error.as_deref() == Some(http::STRANGE);
+    let unreadable = |event: &&Event| event.kind == Kind::Fail && event.error.as_deref() == Some(STRANGE_VALUE);
     let mut unreadable = history.events.iter().filter(unreadable);
     let first = unreadable.next()?;
     Some(format!(

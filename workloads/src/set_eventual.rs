@@ -145,8 +145,6 @@ struct PendingOperations {
 
 impl Generator<Invocation> for SpreadRecovery {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        self.has_waited_enough |= now >= self.progress.latest(now) + self.recovery;
-
         let own_key = self.pool.opened() + worker.0;
         let pending = PendingOperations { put: Some(own_key), resume_at: Duration::ZERO };
         let pending = self.open.entry(worker).or_insert(pending);
@@ -170,6 +168,9 @@ impl Generator<Invocation> for SpreadRecovery {
 
         let Some(worker) = worker else { return };
         let Some(pending) = self.open.get_mut(&worker) else { return };
+
+        // A node that answers again after a long silence makes progress, and gets the time to catch up.
+        self.has_waited_enough |= event.kind == Kind::Ok && now >= self.progress.latest(now) + self.recovery;
 
         match (self.known.learn(event), event.kind) {
             // A node that answers has recovered, even if it has lost elements. The check of the sets reports those.
@@ -232,6 +233,34 @@ mod tests {
         }
 
         check_all(checks(), &history).remove(0).verdict
+    }
+
+    #[test]
+    fn a_node_that_answers_late_still_gets_the_time_to_catch_up() {
+        let options = Options { seed: 5, workers: 1, ..Options::default() };
+        let back_at = options.recovery() * 2;
+        let (main, mut liveness) = phases(&options);
+
+        let mut sets: BTreeMap<Option<String>, Vec<u64>> = BTreeMap::new();
+        let mut add = |call: &Invocation| sets.entry(call.key.clone()).or_default().extend(call.value.as_u64());
+        simulate(&mut main.limit(20), 1, |_, _, call| {
+            add(call);
+            let answer = if call.f == "add" { call.value.clone() } else { json!([]) };
+            (Duration::from_millis(2), Outcome::ok(answer, None))
+        });
+
+        let late = simulate(&mut liveness, 1, |now, _, call| {
+            let outcome = match now.checked_sub(back_at) {
+                None => Outcome::fail("timeout"),
+                Some(_) if call.f == "add" => Outcome::ok(call.value.clone(), None),
+                Some(since) if since < Duration::from_secs(2) => Outcome::ok(json!([]), None),
+                Some(_) => Outcome::ok(json!(sets.get(&call.key).cloned().unwrap_or_default()), None),
+            };
+            (Duration::from_millis(2), outcome)
+        });
+
+        let last = late.events.last().expect("the sets are read");
+        assert!(Duration::from_nanos(last.time) >= back_at + Duration::from_secs(2), "seed {}", options.seed);
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Action;
+
 /// What an operation does to the data of a system. A workload, a plan or a mapping declares it for each operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -15,6 +17,12 @@ pub enum Effect {
 }
 
 impl Effect {
+    /// Returns that of an operation which has this name in the models of this crate.
+    #[must_use]
+    pub fn of_documented(name: &str) -> Option<Effect> {
+        Action::of(name).map(Action::effect)
+    }
+
     /// Returns true if its answer tells something about the data.
     #[must_use]
     pub fn reads(self) -> bool {

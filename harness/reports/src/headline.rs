@@ -156,8 +156,10 @@ impl Results {
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
 /// operation that began earlier may well end later. If none has succeeded, it is the last event.
 pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>, declarations: &Declarations) -> Option<&'a Event> {
-    // The answer to an operation that only writes cannot be wrong.
-    let observes = |at: usize| declarations.effect(&events[at].f).is_some_and(Effect::reads);
+    // The answer to an operation that only writes cannot be wrong. The declarations of a plan end with its run, but the
+    // models that it may have used know their operations.
+    let effect = |f: &str| Effect::of_documented(f).filter(|_| !declarations.has(f)).or(declarations.effect(f));
+    let observes = |at: usize| effect(&events[at].f).is_some_and(Effect::reads);
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
     let mut answers: Vec<usize> = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok).collect();
     answers.sort_by_cached_key(|at| (observes(*at), beginning(*at)));

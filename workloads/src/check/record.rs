@@ -73,6 +73,12 @@ impl Doubt {
     pub fn is_about_timeouts(self) -> bool {
         matches!(self, Doubt::Slow | Doubt::Busy)
     }
+
+    /// Returns true if a test with more time or less load may remove it.
+    #[must_use]
+    pub fn is_about_speed(self) -> bool {
+        self.is_about_timeouts() || matches!(self, Doubt::Late | Doubt::Unfinished | Doubt::Backlog)
+    }
 }
 
 /// A way in which a run has tested less than it seems to, and which has not decided its verdict.

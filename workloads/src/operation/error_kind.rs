@@ -8,6 +8,14 @@ use serde::{Deserialize, Serialize};
 /// The error of a client that does not have an operation.
 pub const UNSUPPORTED: &str = "unsupported";
 
+/// The error of a client that could not read an answer.
+pub const BAD_REPLY: &str = grudge_checkers::recipes::znodes::BAD_REPLY;
+/// The error of one that has found a value which nobody could have written.
+pub const STRANGE_VALUE: &str = "strange-value";
+
+/// The error of a client that has not got a lock, since another one holds it.
+pub const TAKEN: &str = "taken";
+
 /// The errors with which the harness records that a client program has failed by itself.
 pub mod of_program {
     /// Its process ended without an answer.
@@ -60,12 +68,23 @@ pub struct FailureSigns<'a> {
     pub declared: Option<ErrorKind>,
     /// Set if its client had a connection.
     pub has_connected: bool,
+    /// Set if the client has recorded an answer to its last request.
+    pub has_answer: bool,
     /// The time from its invocation to its completion.
     pub lasted: Duration,
     /// The time for which its client was told to wait.
     pub timeout: Duration,
     /// The timeout of the test, which is shorter if this call was given more time.
     pub usual_timeout: Duration,
+}
+
+impl<'a> FailureSigns<'a> {
+    /// Returns those of a call of which only the error and the time are known.
+    #[must_use]
+    pub fn of_call(error: &'a str, lasted: Duration, timeout: Duration) -> FailureSigns<'a> {
+        let usual_timeout = timeout;
+        FailureSigns { error, declared: None, has_connected: true, has_answer: false, lasted, timeout, usual_timeout }
+    }
 }
 
 impl ErrorKind {
@@ -79,6 +98,7 @@ impl ErrorKind {
             Some(ErrorKind::Timeout) if !has_waited => ErrorKind::Refused,
             Some(kind) => kind,
             None if has_used_its_time => ErrorKind::Timeout,
+            None if signs.has_answer => ErrorKind::Refused,
             // A library may have a shorter timeout of its own.
             None if has_waited && speaks_of_timeout(signs.error) => ErrorKind::Timeout,
             None if signs.has_connected => ErrorKind::Refused,
@@ -93,9 +113,7 @@ impl ErrorKind {
         let error = end.error.as_deref()?;
         let lasted = Duration::from_nanos(end.time.saturating_sub(call.invoke.time));
 
-        let signs =
-            FailureSigns { error, declared: None, has_connected: true, lasted, timeout, usual_timeout: timeout };
-        Some(ErrorKind::of(signs))
+        Some(ErrorKind::of(FailureSigns::of_call(error, lasted, timeout)))
     }
 
     /// Returns the kind of an error to which the protocol of clients gives a meaning.
@@ -108,18 +126,16 @@ impl ErrorKind {
             // The second is ZooKeeper's name for it.
             UNSUPPORTED | "unimplemented" => Some(ErrorKind::Unsupported),
             // These two may go on to say what was wrong.
-            _ if error.starts_with("strange-value") || error.starts_with("bad-reply") => Some(ErrorKind::Unreadable),
+            _ if error.starts_with(STRANGE_VALUE) || error.starts_with(BAD_REPLY) => Some(ErrorKind::Unreadable),
             _ => None,
         }
     }
 }
 
-/// Returns true if an error has one of the words with which libraries and proxies say that they have stopped waiting.
-#[doc(hidden)]
-#[must_use]
-pub fn speaks_of_timeout(error: &str) -> bool {
+/// Returns true if an error has one of the words with which libraries say that they have stopped waiting.
+pub(super) fn speaks_of_timeout(error: &str) -> bool {
     let error = error.to_lowercase();
-    ["timeout", "timed-out", "timed out", "deadline", "http-408", "http-504"].iter().any(|word| error.contains(word))
+    ["timeout", "timed-out", "timed out", "deadline"].iter().any(|word| error.contains(word))
 }
 
 #[cfg(test)]
@@ -129,7 +145,7 @@ mod tests {
     fn kind(error: &str, declared: Option<ErrorKind>, millis: u64) -> ErrorKind {
         let timeout = Duration::from_secs(2);
         let lasted = Duration::from_millis(millis);
-        ErrorKind::of(FailureSigns { error, declared, has_connected: true, lasted, timeout, usual_timeout: timeout })
+        ErrorKind::of(FailureSigns { declared, ..FailureSigns::of_call(error, lasted, timeout) })
     }
 
     #[test]
@@ -141,6 +157,14 @@ mod tests {
     fn a_timeout_that_is_reported_at_once_is_an_answer() {
         assert_eq!(kind("lock-timeout", None, 3), ErrorKind::Refused);
         assert_eq!(kind("busy", Some(ErrorKind::Timeout), 3), ErrorKind::Refused);
+    }
+
+    #[test]
+    fn an_answer_of_the_server_is_a_refusal_in_any_words() {
+        let signs = FailureSigns::of_call("deadline exceeded", Duration::from_secs(1), Duration::from_secs(2));
+        assert_eq!(ErrorKind::of(signs), ErrorKind::Timeout);
+        assert_eq!(ErrorKind::of(FailureSigns { has_answer: true, ..signs }), ErrorKind::Refused);
+        assert_eq!(kind("http-504", None, 1000), ErrorKind::Refused);
     }
 
     #[test]

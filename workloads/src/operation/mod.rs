@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use serde_json::Value;
 
 pub use declaration::{Declaration, Declarations};
-pub use error_kind::{ErrorKind, FailureSigns, UNSUPPORTED, of_program};
+pub use error_kind::{BAD_REPLY, ErrorKind, FailureSigns, STRANGE_VALUE, TAKEN, UNSUPPORTED, of_program};
 #[doc(hidden)]
 pub use released_paths::*;
 

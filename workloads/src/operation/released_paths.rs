@@ -1,6 +1,12 @@
 //! What earlier releases had here. Grudge itself goes by declarations and the kinds of errors.
 
-pub use super::error_kind::speaks_of_timeout as is_timeout;
+use super::error_kind::speaks_of_timeout;
+
+/// Returns true if the words of an error say that a client or a proxy has stopped waiting.
+#[must_use]
+pub fn is_timeout(error: &str) -> bool {
+    speaks_of_timeout(error) || error.contains("http-408") || error.contains("http-504")
+}
 
 /// The names of the operations that built-in workloads declare as local.
 pub const LOCAL_OPERATIONS: &[&str] = &[

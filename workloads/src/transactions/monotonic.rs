@@ -11,7 +11,7 @@ use super::phases::{self, TxnSource};
 use crate::client::Program;
 use crate::client::transaction::{Procedure, Transaction, integer, number_or_text};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Declaration, Invocation, Outcome};
+use crate::operation::{Attempt, BAD_REPLY, Declaration, Invocation, Outcome};
 use crate::workload::WorkloadInfo;
 
 pub(crate) const MONOTONIC: WorkloadInfo = WorkloadInfo {
@@ -66,7 +66,7 @@ impl Procedure for Increments {
 
             // The client adds, not the store, so that two increments could overwrite each other.
             if invocation.f == "increment" {
-                value = value.as_i64().ok_or_else(|| Outcome::fail("bad-reply"))?.saturating_add(1).into();
+                value = value.as_i64().ok_or_else(|| Outcome::fail(BAD_REPLY))?.saturating_add(1).into();
                 txn.update(key, &stored, value.clone()).await?;
             }
 

@@ -14,7 +14,7 @@ use super::phases::{self, TxnSource};
 use crate::check::Check;
 use crate::client::transaction::{Procedure, Transaction, integer, number_or_text};
 use crate::integrity::Freshness;
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, BAD_REPLY, Invocation, Outcome};
 use crate::workload::{Behaviour, Setup};
 
 /// The balance of an account that was never written.
@@ -81,8 +81,7 @@ impl Procedure for Transfers {
 
         for (account, change) in [(from, -amount), (to, amount)] {
             let stored = txn.read(account).await?;
-            let balance =
-                number_or_text(&stored, OPENING_BALANCE).as_i64().ok_or_else(|| Outcome::fail("bad-reply"))?;
+            let balance = number_or_text(&stored, OPENING_BALANCE).as_i64().ok_or_else(|| Outcome::fail(BAD_REPLY))?;
 
             // No account may be overdrawn. The error aborts the whole transaction.
             let after = balance.checked_add(change).filter(|after| *after >= 0);

@@ -83,6 +83,17 @@ class Silent(Backlog):
             raise Fail("pending") from None
 
 
+class Quoting(Backlog):
+    """Has the number only in the answer of the server, as an `HttpClient` does."""
+
+    def invoke(self, op):
+        try:
+            return super().invoke(op)
+        except Fail as refusal:
+            self.exchanges.append({"request": "GET /status", "answer": f"409 {refusal}"})
+            raise Fail("http-409") from None
+
+
 def mistake(*_):
     raise KeyError("oops")
 
@@ -102,6 +113,7 @@ draining = Plan(Backlog, adding, Gen.once(Op("status")), [Check.invariant(sums_a
 endless = draining._replace(client=type("Endless", (Backlog,), {"jobs": 5000}))
 stuck = draining._replace(client=type("Stuck", (Backlog,), {"pace": 0}))
 silent = draining._replace(client=Silent)
+quoting = draining._replace(client=Quoting)
 
 wrong_open = plan._replace(client=type("Wrong", (Counter,), {"open": mistake}))
 wrong_invoke = plan._replace(client=type("Wrong", (Counter,), {"invoke": mistake}))

@@ -77,6 +77,13 @@ fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
+fn a_number_that_falls_in_the_answers_of_the_server_is_waited_for() {
+    let Some(project) = counters("quoting", "no") else { return };
+    project.expect(&format!("sim kv.toml {NO_FAULTS}"), 0, &["liveness: valid"]);
+}
+
+#[test]
 fn init_gives_a_backlog_a_second_trial() {
     for plan in ["silent", "draining"] {
         let Some(project) = counters(plan, "no") else { return };

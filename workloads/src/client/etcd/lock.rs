@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use super::api::{Change, Condition, EtcdApi, Put, Transaction};
 use crate::client::error::RequestError;
 use crate::client::operations::{Operations, critical_section};
-use crate::operation::{Invocation, LEASE_NOT_FOUND, Outcome};
+use crate::operation::{Invocation, LEASE_NOT_FOUND, Outcome, TAKEN};
 
 const ROOT: &str = "/grudge/lock";
 
@@ -50,7 +50,7 @@ impl EtcdLock {
         })?;
 
         Ok(match (done.succeeded, done.revision) {
-            (false, _) => Outcome::fail("taken"),
+            (false, _) => Outcome::fail(TAKEN),
             // The transaction has created the key, so its revision is the key's create revision.
             (true, Some(token)) => {
                 self.held.insert(token);

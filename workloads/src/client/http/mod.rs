@@ -35,4 +35,3 @@ pub use matcher::ResponseMatcher;
 pub(super) use matcher::{check_pointer, found, same};
 pub(super) use session::ask;
 pub use session::request;
-pub(crate) use value::STRANGE;

@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
+use crate::operation::STRANGE_VALUE;
+
 /// The error of a read whose answer is about something else, such as an error message.
 const NO_VALUE: &str = "no-value";
-
-/// The error of a read that found something else than a number in the value's place. A lost write may hide behind it.
-pub(crate) const STRANGE: &str = "strange-value";
 
 /// Extracts a register's value at `pointer` in a body. A missing value is `null`, as for a register that was never
 /// written. Registers hold numbers: anything else was put there by no client, and is an error.
@@ -15,7 +14,8 @@ pub(crate) fn held(body: &[u8], pointer: &str) -> Result<Value, &'static str> {
         return Ok(Value::Null);
     }
 
-    let body: Value = serde_json::from_slice(body).map_err(|_| if pointer.is_empty() { STRANGE } else { NO_VALUE })?;
+    let body: Value =
+        serde_json::from_slice(body).map_err(|_| if pointer.is_empty() { STRANGE_VALUE } else { NO_VALUE })?;
 
     // Some systems report errors with the status 200. So a missing field means an empty register only if no object on
     // the way to it reports an error.
@@ -30,7 +30,7 @@ pub(crate) fn held(body: &[u8], pointer: &str) -> Result<Value, &'static str> {
         };
     }
 
-    number(current).ok_or(if has_error(current) { NO_VALUE } else { STRANGE })
+    number(current).ok_or(if has_error(current) { NO_VALUE } else { STRANGE_VALUE })
 }
 
 /// Returns true if `value` is an object that reports an error.
@@ -75,14 +75,14 @@ mod tests {
             ("", "", Ok(Value::Null)),
             ("\n", "/value", Ok(Value::Null)),
             ("null", "", Ok(Value::Null)),
-            ("(nil)", "", Err(STRANGE)),
+            ("(nil)", "", Err(STRANGE_VALUE)),
             ("{\"error\": \"no leader\"}", "", Err(NO_VALUE)),
             ("<html></html>", "/value", Err(NO_VALUE)),
-            ("{\"value\": 7}", "", Err(STRANGE)),
+            ("{\"value\": 7}", "", Err(STRANGE_VALUE)),
             ("\"wait\"", "/value", Err(NO_VALUE)),
             ("{\"value\": \"7\"}", "/value", Ok(json!(7))),
             ("{\"value\": \"\"}", "/value", Ok(Value::Null)),
-            ("{\"value\": [7]}", "/value", Err(STRANGE)),
+            ("{\"value\": [7]}", "/value", Err(STRANGE_VALUE)),
             ("{}", "/value", Ok(Value::Null)),
             ("{\"error\": \"\"}", "/value", Ok(Value::Null)),
             ("{\"error\": \"no leader\"}", "/value", Err(NO_VALUE)),

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::connection::NatsConnection;
 use crate::client::{Effect, RequestError, Role, Target};
+use crate::operation::BAD_REPLY;
 
 /// The name of the stream, and the first part of its subjects.
 pub(super) const STREAM: &str = "grudge";
@@ -25,7 +26,7 @@ pub(super) async fn call(
 ) -> Result<Option<Value>, RequestError> {
     let answer = connection.request(effect, subject, body).await?;
     let answer: Value =
-        serde_json::from_slice(&answer).map_err(|_| RequestError::Ambiguous(effect, "bad-reply".to_owned()))?;
+        serde_json::from_slice(&answer).map_err(|_| RequestError::Ambiguous(effect, BAD_REPLY.to_owned()))?;
 
     match answer.get("error").map(|error| error["err_code"].as_u64().unwrap_or(0)) {
         None => Ok(Some(answer)),

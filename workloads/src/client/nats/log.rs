@@ -9,7 +9,7 @@ use super::Session;
 use super::jetstream::{self, STREAM};
 use crate::client::log::{LogClient, LogStore, Record};
 use crate::client::{ClientOption, ClientOptions, Effect, Operations, RequestError, decode};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, BAD_REPLY, Invocation, Outcome};
 
 /// Operations on logs.
 #[derive(Default)]
@@ -54,7 +54,7 @@ impl Subjects<'_> {
 impl LogStore for Subjects<'_> {
     async fn append(&mut self, log: i64, message: &Value) -> Attempt<i64> {
         let answer = self.call(Effect::Write, &format!("{STREAM}.{log}"), &self.options.encode(message)).await?;
-        answer.and_then(|answer| answer["seq"].as_i64()).ok_or_else(|| Outcome::info("bad-reply"))
+        answer.and_then(|answer| answer["seq"].as_i64()).ok_or_else(|| Outcome::info(BAD_REPLY))
     }
 
     /// Asks the stream's leader for one message after the other. A consumer would deliver again after a timeout.
@@ -66,7 +66,7 @@ impl LogStore for Subjects<'_> {
             let next = records.last().map_or(from.max(1), |last| last.offset.saturating_add(1));
             let request = json!({ "seq": next, "next_by_subj": format!("{STREAM}.{log}") });
             let Some(answer) = self.call(Effect::None, &subject, &request.to_string()).await? else { break };
-            records.push(record(&answer["message"]).ok_or_else(|| Outcome::fail("bad-reply"))?);
+            records.push(record(&answer["message"]).ok_or_else(|| Outcome::fail(BAD_REPLY))?);
         }
         Ok(records)
     }

@@ -19,7 +19,7 @@ use super::outcome::RequestError;
 use super::session::Session;
 use crate::client::Effect;
 use crate::client::operations::{Operations, critical_section};
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{Invocation, Outcome, TAKEN};
 
 const LOCK: &str = "grudge:lock";
 const FENCE: &str = "grudge:fence";
@@ -59,7 +59,7 @@ impl RedisLock {
         let ttl = session.target().ttl;
         let request = script(ACQUIRE, &[&full_key(LOCK, key), &full_key(FENCE, key)], &[milliseconds(ttl)]);
         let Some(token) = session.step::<Option<i64>>(Effect::Write, &request).await? else {
-            return Ok(Outcome::fail("taken"));
+            return Ok(Outcome::fail(TAKEN));
         };
 
         // The renewals end with the connection, so the lock of a dead client expires.

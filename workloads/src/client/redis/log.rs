@@ -9,7 +9,7 @@ use super::session::Session;
 use super::stored::Stored;
 use crate::client::log::{LogClient, LogStore, Record};
 use crate::client::{ClientOption, ClientOptions, Effect, Operations};
-use crate::operation::{Attempt, Invocation, Outcome};
+use crate::operation::{Attempt, BAD_REPLY, Invocation, Outcome};
 
 const ROOT: &str = "grudge:log";
 /// An offset is an id's milliseconds times this, plus its sequence number.
@@ -50,7 +50,7 @@ impl LogStore for Streams<'_> {
         request.arg(format!("{ROOT}:{log}")).arg("*").arg("m").arg(self.options.encode(message));
 
         let id: String = self.session.step(Effect::Write, &request).await?;
-        offset(&id).ok_or_else(|| Outcome::info("bad-reply"))
+        offset(&id).ok_or_else(|| Outcome::info(BAD_REPLY))
     }
 
     async fn read(&mut self, log: i64, from: i64, limit: usize) -> Attempt<Vec<Record>> {
@@ -62,7 +62,7 @@ impl LogStore for Streams<'_> {
         let record = |(id, fields): (String, Vec<Stored>)| {
             Some(Record { offset: offset(&id)?, message: fields.into_iter().nth(1)?.into_value() })
         };
-        entries.into_iter().map(record).collect::<Option<_>>().ok_or_else(|| Outcome::fail("bad-reply"))
+        entries.into_iter().map(record).collect::<Option<_>>().ok_or_else(|| Outcome::fail(BAD_REPLY))
     }
 }
 

@@ -13,6 +13,7 @@ use redis::{ErrorKind, RedisError};
 
 use crate::client::Effect;
 pub(super) use crate::client::error::RequestError;
+use crate::operation::BAD_REPLY;
 
 /// Prefixes of refusals that come before any change.
 const REFUSALS: [&str; 16] = [
@@ -43,7 +44,7 @@ pub(super) fn meaning(effect: Effect, error: &RedisError) -> RequestError {
         (_, Some(code)) => RequestError::Ambiguous(effect, token(code)),
         (ErrorKind::Io, None) => RequestError::ConnectionLost(effect),
         // The answer has another type than the command returns.
-        (_, None) => RequestError::Ambiguous(effect, "bad-reply".to_owned()),
+        (_, None) => RequestError::Ambiguous(effect, BAD_REPLY.to_owned()),
     }
 }
 

@@ -17,9 +17,9 @@ pub(super) mod registers;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use super::http::{STRANGE, percent_encode};
+use super::http::percent_encode;
 use super::{ClientSession, Effect, Operations, RequestError, Role};
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{Invocation, Outcome, STRANGE_VALUE};
 
 /// The headers of a request whose body is JSON, or empty.
 pub const HEADERS: [(&str, &str); 2] = [("accept", "application/json"), ("content-type", "application/json")];
@@ -121,7 +121,7 @@ fn body_or_error(effect: Effect, (status, body): RestResponse) -> Result<Vec<u8>
 
 /// Returns the error for a successful response whose body makes no sense.
 fn unreadable(effect: Effect) -> RequestError {
-    RequestError::Ambiguous(effect, STRANGE.to_owned())
+    RequestError::Ambiguous(effect, STRANGE_VALUE.to_owned())
 }
 
 /// Percent-encodes the key of an operation.

@@ -13,11 +13,11 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::api::{CreateMode, Directories, MultiPart, Resumed, WatchKind, ZooKeeperApi, event_of, watch_if_any};
-use super::outcome::{BAD_REPLY, ErrorCode, ZooKeeperError};
+use super::outcome::{ErrorCode, ZooKeeperError};
 use crate::client::coordinator::{Child, Coordinator, Life, Versioned, Watching};
 use crate::client::program::Coordination;
 use crate::client::{ClientOptions, Effect, decode};
-use crate::operation::{Attempt, Outcome};
+use crate::operation::{Attempt, BAD_REPLY, Outcome};
 
 /// A znode that is written to find out whether the session lives: the leader checks that before every write.
 const HEARTBEAT: &str = "/grudge/heartbeat";

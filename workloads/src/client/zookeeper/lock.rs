@@ -19,7 +19,7 @@ use super::outcome::{ZooKeeperError, half_done};
 use crate::client::Effect;
 use crate::client::coordinator::Watching;
 use crate::client::operations::{Operations, critical_section};
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{Invocation, Outcome, TAKEN};
 
 const ROOT: &str = "/grudge/lock";
 const PREFIX: &str = "hold-";
@@ -71,8 +71,8 @@ impl ZooKeeperLock {
 
             // A client that gives up has to delete its znode, or it would get the lock later without knowing.
             Ok(Turn::TimedOut) => match session.delete(&own.path).await {
-                Ok(()) => Ok(Outcome::fail("taken")),
-                Err(error) if error.is_no_node() => Ok(Outcome::fail("taken")),
+                Ok(()) => Ok(Outcome::fail(TAKEN)),
+                Err(error) if error.is_no_node() => Ok(Outcome::fail(TAKEN)),
                 Err(error) => Ok(half_done(error)),
             },
 

@@ -18,11 +18,12 @@ use tokio::time::timeout;
 use super::api::SUPER_USER;
 use super::configuration::{self, Configuration, Server};
 use super::link::ZooKeeperConnection;
-use super::outcome::{BAD_REPLY, ErrorCode};
+use super::outcome::ErrorCode;
 use super::wire::{self, op};
 use crate::client::coordinator::Watching;
 use crate::client::tasks::Tasks;
 use crate::client::{Member, Membership, Target};
+use crate::operation::BAD_REPLY;
 
 const NO_QUORUM: &str = "new-config-no-quorum";
 

@@ -6,10 +6,7 @@
 //! that changes nothing has certainly not changed anything.
 
 use crate::client::Effect;
-use crate::operation::Outcome;
-
-/// The token for bytes that make no sense.
-pub(super) const BAD_REPLY: &str = "bad-reply";
+use crate::operation::{BAD_REPLY, Outcome};
 
 /// An error code of a server, as in `KeeperException.Code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

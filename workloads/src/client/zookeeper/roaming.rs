@@ -27,7 +27,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::api::{CreateMode, Directories, RoamingApi, Stat, ZnodeApi};
-use super::outcome::{BAD_REPLY, ErrorCode, ZooKeeperError};
+use super::outcome::{ErrorCode, ZooKeeperError};
 use super::register::read;
 use super::role;
 use super::text::{ReplyText, RequestText};
@@ -36,7 +36,7 @@ use crate::client::access::{Access, Stream};
 use crate::client::coordinator::Watching;
 use crate::client::operations::{ClientSession, Operations, RealSession};
 use crate::client::{Effect, Peer, Role, Target, transcript};
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{BAD_REPLY, Invocation, Outcome};
 
 const ROOT: &str = "/grudge/session";
 

@@ -53,7 +53,9 @@ pub(crate) async fn run_worker(
             client = None;
         }
 
-        let completion = Completion { worker, outcome, error_kind, has_connected, reached, node, said, exchanges };
+        let keeps_client = client.is_some();
+        let completion =
+            Completion { worker, outcome, error_kind, has_connected, keeps_client, reached, node, said, exchanges };
         if completions.send(completion).is_err() {
             break;
         }

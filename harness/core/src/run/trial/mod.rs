@@ -34,7 +34,7 @@ use super::runner::interpreter::{Callers, FailFast, Interpreter};
 use super::runner::monitor::ViolationMonitor;
 use super::runner::progress::ProgressLine;
 use super::runner::recovery::doubt::{self, Circumstances};
-use super::runner::recovery::liveness::describe_workers;
+use super::runner::recovery::liveness::{describe_wait, describe_workers};
 use super::{client_programs, session};
 
 /// Two workers are the fewest that can wait for each other.
@@ -189,7 +189,10 @@ impl ClientTrial {
         // Without a fault, workers that do not finish are more likely to show a mistake of the client than of the server.
         let unfinished = || {
             let workers = describe_workers(&ended.unrecovered);
-            let reason = format!("these workers did not complete their final operations: {workers}");
+            let reason = format!(
+                "these workers did not complete their final operations: {workers}{}",
+                describe_wait(ended.ending)
+            );
             (!ended.unrecovered.is_empty()).then_some(CheckOutcome::Inconclusive(reason))
         };
 

@@ -15,6 +15,7 @@ use super::{Session, from_wire};
 use crate::client::etcd::proto::etcdserverpb::ResponseHeader;
 use crate::client::etcd::proto::mvccpb::KeyValue;
 use crate::client::{Effect, RequestError};
+use crate::operation::BAD_REPLY;
 
 /// The time after which a waiter gives up.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -85,7 +86,7 @@ impl Session {
         };
 
         let reply =
-            reply(request, &response.content).ok_or_else(|| RequestError::Ambiguous(effect, "bad-reply".to_owned()))?;
+            reply(request, &response.content).ok_or_else(|| RequestError::Ambiguous(effect, BAD_REPLY.to_owned()))?;
         Ok(answer(response.header, reply))
     }
 

@@ -32,8 +32,9 @@ pub(crate) struct AnswerTally {
     unknown: u64,
     /// The number of indeterminate updates with each error.
     errors: BTreeMap<String, u64>,
-    /// The number of those that have timed out.
+    /// The number of those that have timed out, and of those in which the client has failed or rejected the answer.
     timeouts: u64,
+    of_client: u64,
     unreadable: u64,
     first_unreadable: Option<Event>,
     /// Set if a read had an unreadable answer that no fault explains.
@@ -50,6 +51,7 @@ impl AnswerTally {
             unknown: 0,
             errors: BTreeMap::new(),
             timeouts: 0,
+            of_client: 0,
             unreadable: 0,
             first_unreadable: None,
             has_hidden_read: false,
@@ -107,6 +109,7 @@ impl AnswerTally {
         if let (Kind::Info, Some(error)) = (event.kind, &event.error) {
             self.unknown += 1;
             self.timeouts += u64::from(kind == Some(ErrorKind::Timeout));
+            self.of_client += u64::from(kind == Some(ErrorKind::OfClient));
             if self.errors.len() < MAX_ERRORS || self.errors.contains_key(error) {
                 *self.errors.entry(error.clone()).or_default() += 1;
             }
@@ -133,12 +136,13 @@ impl AnswerTally {
         }
 
         let (error, _) = self.errors.iter().max_by_key(|(_, count)| **count)?;
-        let advice = match self.timeouts > unknown / 2 {
-            true => "shorter faults, a longer --timeout or a lower --concurrency may help",
-            false => {
-                "if that error means that nothing was changed, let the client report a failure (in [http]: `failed` or \
-                 `not-leader`)"
-            }
+        let advice = if self.timeouts > unknown / 2 {
+            "shorter faults, a longer --timeout or a lower --concurrency may help"
+        } else if self.of_client > unknown / 2 {
+            "the logs in clients/ say what the client has met"
+        } else {
+            "if that error means that nothing was changed, let the client report a failure (in [http]: `failed` or \
+             `not-leader`)"
         };
         let sentence = format!(
             "{unknown} of {updates} updates ({}%) have ended as `info`, mostly with {}, and {succeeded} have succeeded; \

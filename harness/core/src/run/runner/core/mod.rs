@@ -95,6 +95,8 @@ pub(crate) struct Completion {
     pub(crate) error_kind: Option<ErrorKind>,
     /// Set if the client had a connection for it.
     pub(crate) has_connected: bool,
+    /// Set if that client also gets the next call.
+    pub(crate) keeps_client: bool,
     /// Set if the node was reached; otherwise the worker pauses.
     pub(crate) reached: bool,
     /// The node that got the call, if that may be another than the worker's own.
@@ -150,6 +152,8 @@ struct WorkerSlot {
     place: usize,
     /// The operation in progress, and the time of its invocation.
     current: Option<(Invocation, Duration)>,
+    /// Set if the client of its last call is still in use.
+    has_client: bool,
     /// The time after which its client gives a call up.
     timeout: Duration,
     /// The length of its next pause.
@@ -220,6 +224,7 @@ impl<H: HistoryWriter> RunnerCore<H> {
             node: nodes[i % nodes.len()].clone(),
             place: i % nodes.len(),
             current: None,
+            has_client: false,
             timeout,
             backoff: MIN_BACKOFF,
             last_error: None,
@@ -416,12 +421,14 @@ impl<H: HistoryWriter> RunnerCore<H> {
         completion: Completion,
         generator: &mut dyn Generator<Invocation>,
     ) -> Result<Kind> {
-        let Completion { worker, outcome, error_kind, has_connected, reached, node, said, exchanges } = completion;
+        let Completion { worker, outcome, error_kind, has_connected, keeps_client, reached, node, said, exchanges } =
+            completion;
         let concurrency = self.slots.len() as u64;
         self.idle_until = None;
 
         let slot = &mut self.slots[worker.0];
         let (invocation, start) = slot.current.take().expect("only a call that was made completes");
+        slot.has_client = keeps_client;
 
         // The completion belongs to the process of the invocation, whose number may change below.
         let process = Process::Client(slot.process);
@@ -450,11 +457,13 @@ impl<H: HistoryWriter> RunnerCore<H> {
 
         let now = Duration::from_nanos(event.time);
         let lasted = now.saturating_sub(start);
+        let answer = said.as_deref().or_else(|| exchanges.last()?.answer.as_deref());
         let failure = event.error.as_deref().map(|error| {
             let signs = FailureSigns {
                 error,
                 declared: error_kind,
                 has_connected,
+                has_answer: answer.is_some(),
                 lasted,
                 timeout: slot.timeout,
                 usual_timeout: self.timeout,
@@ -479,7 +488,9 @@ impl<H: HistoryWriter> RunnerCore<H> {
         let mut pause = slot.pause_after_call(reached);
         if let Some(clock) = &mut self.recovery {
             let is_progress = clock.record(worker, event);
-            pause = pause.max(failure.as_ref().map(|call| clock.record_failure(worker, call, now)).unwrap_or_default());
+            if let Some(failure) = &failure {
+                pause = pause.max(clock.record_failure(worker, failure, answer.unwrap_or_default(), now));
+            }
 
             if let Some(probe) = &mut self.probe {
                 probe.record_end(worker, call, slot.last_error, is_progress);

@@ -65,10 +65,17 @@ impl<H: HistoryWriter> RunnerCore<H> {
     pub(super) fn extend_timeouts(&mut self) -> Vec<(Worker, Order)> {
         let Some(timeout) = self.probe.as_ref().map(Probe::patience) else { return Vec::new() };
 
+        let concurrency = self.slots.len() as u64;
         let mut orders = Vec::new();
         for &i in &self.free {
             let slot = &mut self.slots[i];
             if slot.last_error == Some(ErrorKind::Timeout) && slot.timeout != timeout {
+                // A client may keep a session, such as the newest version that it has seen. Its successor does not
+                // have that, so it must not pass for the same process.
+                if std::mem::take(&mut slot.has_client) {
+                    slot.process += concurrency;
+                }
+
                 slot.timeout = timeout;
                 orders.push((Worker(i), Order::Reconnect { timeout }));
             }

@@ -101,7 +101,7 @@ pub(crate) fn of_handicap(handicap: &str, sign: &str) -> CheckOutcome {
 
 fn revival(slowest: Duration, run: Circumstances<'_>) -> CheckOutcome {
     let fact = format!(
-        "the system made no progress for {} s, but then answered single calls within {:.1} s",
+        "the system made no progress for {:.0} s, but then answered single calls within {:.1} s",
         run.recovery.as_secs_f64(),
         slowest.as_secs_f64()
     );

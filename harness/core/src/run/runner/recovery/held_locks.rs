@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_workloads::operation::TAKEN;
 
 use crate::run::runner::failed_call::FailedCall;
 
@@ -15,7 +16,7 @@ struct HeldLock<'h> {
 
 /// Returns true if a call has not got its lock, since another client holds that.
 pub(super) fn is_kept_out(call: &FailedCall) -> bool {
-    call.f == "acquire" && call.error == "taken"
+    call.error == TAKEN
 }
 
 /// Describes the lock that has been held for the longest time, if any is still held.

@@ -6,7 +6,7 @@ use grudge_workloads::check::CheckRecord;
 
 use super::doubt::{self, Circumstances};
 use super::refusal::{self, Refusal};
-use super::{Recovery, UnrecoveredWorker, held_locks};
+use super::{Ending, Recovery, UnrecoveredWorker, held_locks};
 use crate::run::runner::check_outcome::CheckOutcome;
 
 /// Number of a worker's last events in a counterexample.
@@ -18,7 +18,7 @@ pub(crate) fn judge(history: &History, recovery: &Recovery, run: Circumstances<'
     let outcome = match doubt::find(&history.events, recovery, run) {
         Some(doubt) => doubt,
         None if unrecovered.is_empty() => CheckOutcome::Passed,
-        None => failure(history, unrecovered, run, has_faults),
+        None => failure(history, recovery, run, has_faults),
     };
 
     let error = refusal::persisting_error(unrecovered).map(|call| refusal::signature(unrecovered, &call.error));
@@ -26,12 +26,9 @@ pub(crate) fn judge(history: &History, recovery: &Recovery, run: Circumstances<'
 }
 
 /// Describes a failure to recover, with the events that show it.
-fn failure(
-    history: &History,
-    unrecovered: &[UnrecoveredWorker],
-    run: Circumstances<'_>,
-    has_faults: bool,
-) -> CheckOutcome {
+fn failure(history: &History, recovery: &Recovery, run: Circumstances<'_>, has_faults: bool) -> CheckOutcome {
+    let unrecovered = &recovery.unrecovered;
+
     // If workers were waiting for a lock, its holder is the likely cause.
     let mut errors = unrecovered.iter().flat_map(|worker| &worker.errors);
     let holder = errors.any(held_locks::is_kept_out).then(|| held_locks::first(history)).flatten();
@@ -43,10 +40,11 @@ fn failure(
     let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said.as_deref())));
     let end = if has_faults { "the last fault was healed" } else { "the end of the main phase, without any fault" };
     let reason = format!(
-        "{}{} s after {end}, these workers had not completed their operations: {}",
+        "{}{} s after {end}, these workers had not completed their operations: {}{}",
         cause.map(|cause| format!("{cause}\n  ")).unwrap_or_default(),
         run.recovery.as_secs_f64(),
-        describe_workers(unrecovered)
+        describe_workers(unrecovered),
+        describe_wait(recovery.ending)
     );
 
     let mut events: Vec<Event> = match refusal {
@@ -58,6 +56,12 @@ fn failure(
     // Two workers of one node share their last events, and the first refusal may be the last.
     events.dedup_by_key(|event| event.index);
     CheckOutcome::Liveness { reason, events }
+}
+
+/// Returns a further line on a probe that got no answer. No wait can prove that none will ever come, so its length matters.
+pub(crate) fn describe_wait(ending: Ending) -> String {
+    let Ending::Stalled { waited: Some(waited), .. } = ending else { return String::new() };
+    format!("\n  without any load, a single call then got no answer within {:.0} s", waited.as_secs_f64())
 }
 
 /// Lists workers with their last errors. Most have the same errors, so they are grouped by them.

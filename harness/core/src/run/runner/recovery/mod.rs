@@ -121,13 +121,23 @@ impl RecoveryClock {
         self.progress.record(Duration::from_nanos(event.time), worker, event)
     }
 
-    /// Takes a call that has not succeeded, and returns the time for which its worker has to pause. A system that is
-    /// down is so spared thousands of calls, and a slow one a longer queue.
-    pub(super) fn record_failure(&mut self, worker: Worker, call: &FailedCall, now: Duration) -> Duration {
-        let countdown = self.countdowns.entry(worker).or_default();
-        if call.kind == ErrorKind::Refused && countdown.advance(&call.error) {
-            self.counted_down_at = now;
-            self.backlog = countdown.shrunk_backlog().map(|backlog| (now, backlog)).or(self.backlog);
+    /// Takes a call that has not succeeded, with the answer of its node. Returns the time for which its worker has to pause.
+    /// A system that is down is so spared thousands of calls, and a slow one a longer queue.
+    pub(super) fn record_failure(
+        &mut self,
+        worker: Worker,
+        call: &FailedCall,
+        answer: &str,
+        now: Duration,
+    ) -> Duration {
+        if call.kind == ErrorKind::Refused {
+            let countdown = self.countdowns.entry(worker).or_default();
+            let backlog = countdown.shrunk_backlog(&call.error);
+
+            if countdown.has_falling_number(&format!("{} {answer}", call.error)) || backlog.is_some() {
+                self.counted_down_at = now;
+            }
+            self.backlog = backlog.map(|backlog| (now, backlog)).or(self.backlog);
         }
 
         let stalled = now.saturating_sub(self.last_progress() + TIME_WITHOUT_BACKOFF);

@@ -139,7 +139,9 @@ impl Probe {
         match error {
             None => self.slowest = self.slowest.max(Some(lasted)),
             Some(kind) => {
-                let waited = if kind == ErrorKind::Timeout { lasted } else { Duration::ZERO };
+                // A client may overrun its timeout, if that applies to each step of a call.
+                let is_given_up = kind == ErrorKind::Timeout || lasted >= self.patience;
+                let waited = if is_given_up { lasted } else { Duration::ZERO };
                 let longest = self.stall.waits.entry(call.node).or_default();
                 *longest = waited.max(*longest);
             }

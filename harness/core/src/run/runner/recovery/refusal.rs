@@ -24,14 +24,18 @@ pub(super) struct Refusal<'h> {
     key: Option<&'h str>,
 }
 
-/// Returns a call with the most frequent of the workers' last errors. A timeout says least, so it counts only alone.
+/// Returns a call with the most frequent of the workers' last errors. A timeout says little about a node, and a failure of
+/// the client even less, so each counts only where there is nothing better.
 pub(super) fn persisting_error(unrecovered: &[UnrecoveredWorker]) -> Option<&FailedCall> {
     let mut by_error = BTreeMap::<&str, Vec<&FailedCall>>::new();
     for call in unrecovered.iter().flat_map(|worker| &worker.errors) {
         by_error.entry(&call.error).or_default().push(call);
     }
 
-    let weight = |calls: &Vec<&FailedCall>| (calls.iter().all(|call| call.kind != ErrorKind::Timeout), calls.len());
+    let weight = |calls: &Vec<&FailedCall>| {
+        let lacks = |kind| calls.iter().all(|call| call.kind != kind);
+        (lacks(ErrorKind::OfClient), lacks(ErrorKind::Timeout), calls.len())
+    };
     by_error.into_values().max_by_key(weight)?.pop()
 }
 

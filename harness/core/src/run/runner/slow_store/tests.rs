@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_checkers::history::{Event, Kind, Process};
+use grudge_checkers::history::{Event, Kind, Operation, Process};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::overall;
 use grudge_testbed::cluster::client::Clients;
@@ -239,6 +239,27 @@ async fn the_probe_waits_until_a_server_has_worked_off_the_calls_that_were_given
 async fn a_key_that_hangs_is_found_although_calls_take_nearly_their_timeout() {
     let ran = Case { millis: 1900, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL }.run().await;
     assert!(matches!(verdict(&ran, "liveness"), Verdict::Invalid { .. }), "seed {SEED}: {:?}", ran.judgements);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_verdict_on_a_store_that_hangs_says_how_long_a_call_has_waited() {
+    let ran = Case { millis: 1, damage: Some(Damage::AllHangs), steps: KILL, ..USUAL }.run().await;
+    let reason = verdict(&ran, "liveness").reason().unwrap_or_default();
+    assert!(reason.contains("a single call then got no answer within"), "seed {SEED}: {reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_client_that_the_probe_puts_in_the_place_of_a_live_one_is_another_process() {
+    let case = Case { millis: 1, workers: 2, damage: Some(Damage::OneKeyHangs), steps: KILL, ..USUAL };
+    let history = case.run().await.history;
+    let calls = history.operations().expect("all calls pair");
+
+    let lasted = |call: &Operation<'_>| call.completion.map_or(0, |end| end.time - call.invoke.time);
+    let probe = calls.iter().find(|call| Duration::from_nanos(lasted(call)) > Duration::from_secs(20));
+    let probe = probe.expect("a call has got the long timeout");
+
+    let first = calls.iter().find(|call| call.invoke.process == probe.invoke.process).expect("it is among them");
+    assert_eq!(first.invoke.index, probe.invoke.index, "seed {SEED}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -183,6 +183,7 @@ impl<P: SimReplica> Workers<P> {
                 outcome: ended.outcome,
                 error_kind: None,
                 has_connected: ended.reached,
+                keeps_client: alive,
                 reached: ended.reached,
                 node: ended.node,
                 said: None,

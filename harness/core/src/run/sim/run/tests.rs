@@ -76,6 +76,7 @@ impl World for RegisterWorld {
                 outcome,
                 error_kind: None,
                 has_connected: reached,
+                keeps_client: reached,
                 reached,
                 node: None,
                 said: None,

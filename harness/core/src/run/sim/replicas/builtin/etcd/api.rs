@@ -21,6 +21,7 @@ use grudge_workloads::client::etcd::{
     Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, Transaction, WatchUpdate, effect_of, request_error,
 };
 use grudge_workloads::client::{Effect, Reads, RequestError};
+use grudge_workloads::operation::BAD_REPLY;
 
 use super::{admin, answers, requests};
 use crate::run::sim::replicas::client_io::Received;
@@ -84,7 +85,7 @@ impl<L: ReplicatedLog> RequestSession<KvReplica<L>> {
     /// Returns the error for an answer to another request.
     fn bad_reply(&self, effect: Effect) -> RequestError {
         self.io.end();
-        RequestError::Ambiguous(effect, "bad-reply".to_owned())
+        RequestError::Ambiguous(effect, BAD_REPLY.to_owned())
     }
 }
 

@@ -20,6 +20,7 @@ use grudge_workloads::client::zookeeper::{
     ZooKeeperApi, ZooKeeperError,
 };
 use grudge_workloads::client::{ClientSession, Effect};
+use grudge_workloads::operation::BAD_REPLY;
 
 use crate::run::sim::replicas::client_io::{ClientIo, ConnectionId, Received};
 use crate::run::sim::replicas::clients::{SimSession, TimeLimits};
@@ -113,7 +114,7 @@ impl ZooKeeperSession {
             }
             Received::Reply(ZkReply::Expired) => Err(EXPIRED),
             Received::Reply(ZkReply::Close) | Received::Refused | Received::Closed => Err("refused"),
-            Received::Reply(_) => Err("bad-reply"),
+            Received::Reply(_) => Err(BAD_REPLY),
             Received::Late => Err(TIMED_OUT),
         };
         let (ticket, granted) = answer.inspect_err(|_| io.close(connection))?;

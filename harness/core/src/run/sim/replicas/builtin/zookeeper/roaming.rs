@@ -8,6 +8,7 @@ use grudge_nodes::stores::znode::{
 };
 use grudge_workloads::client::zookeeper::{CreateMode, RoamingApi, Stat, ZnodeApi, ZooKeeperError};
 use grudge_workloads::client::{ClientSession, Effect};
+use grudge_workloads::operation::BAD_REPLY;
 
 use super::api::{changed, code, create, created, found, set_data};
 use crate::run::sim::replicas::client_io::{ClientIo, ConnectionId, Received};
@@ -103,7 +104,7 @@ impl RoamingSession {
             }
             Received::Refused => "refused",
             Received::Reply(ZkReply::Close) | Received::Closed => "not-received",
-            Received::Reply(_) => "bad-reply",
+            Received::Reply(_) => BAD_REPLY,
             Received::Late => "connect-timeout",
         };
 
