@@ -23,6 +23,7 @@ use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
+use grudge_workloads::check::Doubt;
 use grudge_workloads::operation::UNSUPPORTED;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
@@ -126,7 +127,7 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
     match (exit, slowness) {
         (Exit::Valid, Some(slowness)) => {
             terminal::print(&format!("{}\n", slowness.sentence()));
-            suggest("test it under faults", &format!("test {name} {}", slowness.option()));
+            suggest("test it under faults", format!("test {name} {}", slowness.options()).trim_end());
         }
         (Exit::Valid, None) => suggest("test it under faults", &format!("test {name}")),
         _ => suggest("change the file or the server, and try it again", &format!("init {name}")),
@@ -190,7 +191,7 @@ struct Tried {
     slowness: Option<Slowness>,
 }
 
-/// Runs a short test without faults, and another if the system may only have been too slow for it.
+/// Runs a short test without faults, and others if the system may only have been too slow for it.
 fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let _status = StatusLine::new("trying the system without faults");
 
@@ -207,8 +208,19 @@ fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let first = run(trial.clone())?;
     let Some(slowness) = first.slowness else { return Ok(first) };
 
-    let second = run(slowness.allow(trial, &usual))?;
-    Ok(Tried { slowness: Some(slowness).filter(|_| second.slowness != Some(Slowness::Calls)), ..second })
+    let second = run(slowness.allow(trial.clone(), &usual))?;
+    if second.slowness != Some(Slowness::Calls) {
+        return Ok(Tried { slowness: Some(slowness), ..second });
+    }
+
+    // A server that answers some calls may only be unable to do several at once.
+    if slowness != Slowness::Calls || second.results.total().ok == 0 {
+        return Ok(Tried { slowness: None, ..second });
+    }
+
+    let queue = Slowness::Queue { nodes: trial.nodes };
+    let third = run(queue.allow(trial, &usual))?;
+    Ok(Tried { slowness: Some(queue).filter(|_| third.slowness != Some(Slowness::Calls)), ..third })
 }
 
 /// Runs a trial, and others with the next seeds for as long as each key happens to be written before it is read. That
@@ -300,6 +312,9 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
         _ if samples.iter().any(|sample| advice::follower_entry(sample).is_some()) => "",
         Verdict::Invalid { .. } if results.spec.nodes > 1 && system.fixed_size().is_none() => {
             " Do the nodes know each other, by {peers}?"
+        }
+        _ if results.judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_speed)) => {
+            " Those are options of `grudge test`, so run that next."
         }
         _ => "",
     };

@@ -3,14 +3,16 @@
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
+use grudge_checkers::history::{History, Outcome};
 use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::spec::{self, Assignments};
 use grudge_testbed::system::{System, SystemRef};
-use grudge_workloads::check::overall;
+use grudge_workloads::check::{Doubt, overall};
 
 use crate::run::trial::{ClientTrial, TrialNode, TrialResult};
 
@@ -94,16 +96,28 @@ pub(super) fn run(args: &TryArgs) -> Result<Exit, Failure> {
     );
 
     text.push_str(&terminal::judgements(&judgements));
+    if judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_speed)) {
+        text.push_str("Those are options of `grudge test`, so run that next.\n");
+    }
     terminal::print(&text);
 
     let exit = Exit::from(&overall(&judgements));
     if let Some(system) = args.system.as_ref().filter(|_| exit == Exit::Valid) {
         let options = [("client", &args.client), ("workload", &args.workload)];
         let options = options.iter().filter_map(|(name, value)| Some(format!(" --{name} {}", quoted(value.as_ref()?))));
-        super::next_step::suggest(
-            "test it under faults",
-            &format!("test {}{}", quoted(system), String::from_iter(options)),
-        );
+        let options = String::from_iter(options.chain(timeout_option(&history)));
+        super::next_step::suggest("test it under faults", &format!("test {}{options}", quoted(system)));
     }
     Ok(exit)
+}
+
+/// Returns the option that a test needs if calls have taken longer than it usually waits.
+fn timeout_option(history: &History) -> Option<String> {
+    let calls = history.operations().ok()?;
+    let successes = calls.iter().filter(|call| call.outcome() == Outcome::Ok);
+    let slowest =
+        successes.filter_map(|call| Some(Duration::from_nanos(call.completion?.time - call.invoke.time))).max()?;
+
+    let is_too_slow = slowest >= spec::to_std(spec::USUAL_TIMEOUT);
+    is_too_slow.then(|| format!(" --timeout {}s", (2 * slowest).as_secs() + 1))
 }

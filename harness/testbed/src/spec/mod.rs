@@ -40,7 +40,7 @@ use crate::system::{System, SystemError, SystemRef};
 
 pub use assignments::Assignments;
 pub use options::TestSpec;
-pub use options::{Overrides, Rate};
+pub use options::{Overrides, Rate, USUAL_TIMEOUT};
 pub use resolved::ResolvedTest;
 pub use system_file::{open_system, warn_of_mistakes};
 pub use test_file::TestFile;

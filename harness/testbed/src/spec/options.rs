@@ -646,6 +646,9 @@ impl TestSpec {
     }
 }
 
+/// The time after which a client gives a call up, unless a test says otherwise.
+pub const USUAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(2);
+
 /// Defaults that do not depend on the system.
 mod defaults {
     use jiff::SignedDuration;
@@ -655,7 +658,7 @@ mod defaults {
     }
 
     pub(super) fn timeout() -> SignedDuration {
-        SignedDuration::from_secs(2)
+        super::USUAL_TIMEOUT
     }
 
     pub(super) fn ttl() -> SignedDuration {

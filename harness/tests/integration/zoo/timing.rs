@@ -51,6 +51,13 @@ fn a_server_that_is_slower_than_the_timeout_is_told_to_raise_it() {
 }
 
 #[test]
+#[ignore = "runs in `make test-long`"]
+fn a_slow_server_with_one_thread_is_told_to_lower_the_concurrency() {
+    let Some(printed) = init("very-slow one-connection") else { return };
+    assert!(printed.contains("grudge test slow.toml --timeout 15s --concurrency 1"), "{printed}");
+}
+
+#[test]
 fn workers_that_are_done_give_their_connections_to_the_others() {
     let Some(test) = ZooTest::new(&format!("exec {SERVER} one-connection"), &[], "") else { return };
     let printed = test.run_with(&["--time", "1s", "--concurrency", "3", "--recovery", "8s", "--require", "ok=1"], 0);

@@ -1,4 +1,4 @@
-//! The ways in which a correct system may be too slow for its first trial. It then gets a second one that allows for it.
+//! The ways in which a correct system may be too slow for its first trial. It then gets another one that allows for it.
 
 use std::time::Duration;
 
@@ -23,8 +23,12 @@ const LOW_RATE: f64 = 20.0;
 pub(super) enum Slowness {
     /// Calls time out.
     Calls,
+    /// Calls time out even with a long timeout, since they wait for each other. Each of so many nodes gets one worker.
+    Queue { nodes: usize },
     /// The last phase of a plan waits for the application to work off a backlog.
     Backlog,
+    /// It refuses calls for a while, as one with a limit on their rate does, and a trial waits less than a test.
+    Refusals,
 }
 
 impl Slowness {
@@ -49,16 +53,19 @@ impl Slowness {
             return Ok(Some(Slowness::Calls));
         }
 
+        let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
+        let has_not_recovered = liveness.any(|record| record.verdict != Verdict::Valid);
+
         if results.spec.workload != planned::NAME || results.total().ok == 0 {
-            return Ok(None);
+            let has_served_all = results.operations.values().all(|calls| calls.ok > 0);
+            return Ok((has_not_recovered && has_served_all).then_some(Slowness::Refusals));
         }
 
         // A backlog that is worked off in the end would be too long after a whole test.
         let expected_end = to_std(results.spec.time) * 2;
         let is_late = |event: &Event| event.kind == Kind::Fail && Duration::from_nanos(event.time) > expected_end;
-        let mut liveness = results.judgements.iter().filter(|record| CheckId::Liveness.made(record));
 
-        let has_waited = history.events.iter().any(is_late) || liveness.any(|record| record.verdict != Verdict::Valid);
+        let has_waited = has_not_recovered || history.events.iter().any(is_late);
         Ok(has_waited.then_some(Slowness::Backlog))
     }
 
@@ -66,22 +73,34 @@ impl Slowness {
     pub(super) fn allow(self, trial: TestSpec, usual: &TestSpec) -> TestSpec {
         match self {
             Slowness::Calls => TestSpec { timeout: LONG_TIMEOUT, ..trial },
+            Slowness::Queue { nodes } => {
+                TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, recovery: usual.recovery, ..trial }
+            }
             Slowness::Backlog => TestSpec { rate: Some(LOW_RATE), recovery: usual.recovery, ..trial },
+            Slowness::Refusals => TestSpec { recovery: usual.recovery, ..trial },
         }
     }
 
     pub(super) fn sentence(self) -> &'static str {
         match self {
             Slowness::Calls => "Its calls can take longer than the usual timeout.",
+            Slowness::Queue { .. } => {
+                "Its calls can take longer than the usual timeout, and even longer if there are several at once."
+            }
             Slowness::Backlog => "At the usual rate, it leaves a backlog for the last phase to wait for.",
+            Slowness::Refusals => {
+                "It has refused calls for some seconds. If it limits their rate, a lower --rate avoids that."
+            }
         }
     }
 
-    /// Returns the option of `grudge test` that allows for this.
-    pub(super) fn option(self) -> String {
+    /// Returns the options of `grudge test` that allow for this.
+    pub(super) fn options(self) -> String {
         match self {
             Slowness::Calls => format!("--timeout {LONG_TIMEOUT:#}"),
+            Slowness::Queue { nodes } => format!("--timeout {LONG_TIMEOUT:#} --concurrency {nodes}"),
             Slowness::Backlog => format!("--rate {LOW_RATE}"),
+            Slowness::Refusals => String::new(),
         }
     }
 }
