@@ -16,6 +16,7 @@ import json
 import subprocess
 import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,6 +30,8 @@ from shrink import (
     simulated_failure,
 )
 from triage import HARNESS, grudge_json, is_failure
+
+POLL_SECONDS = 0.2
 
 # Rows with a script, which fail both in simulation and on real processes.
 ROWS = [
@@ -68,6 +71,19 @@ def failed_checks(results: Any) -> set[str]:
     return {check["checker"] for check in results["judgements"] if "witness" in check and not check["finding"]}
 
 
+def explain(options: argparse.Namespace, run: Path) -> Any:
+    """For state machines, `explain` goes on to the decisive event once it has named the faults. That is cut short."""
+    command = [options.grudge, "--quiet", "explain", run, "--budget", options.budget, "--jobs", "1", "--json"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        while options.mode == "planted" and process.poll() is None:
+            if (run / "explained.toml").exists():
+                process.terminate()
+                break
+            time.sleep(POLL_SECONDS)
+
+        return json.loads(process.communicate()[0] or "{}")
+
+
 def measure(options: argparse.Namespace, name: str) -> Outcome | str:
     """Returns the outcome, or the step at which there was none."""
     folder = Path(tempfile.mkdtemp(prefix=f"{name}-", dir=options.store))
@@ -76,8 +92,7 @@ def measure(options: argparse.Namespace, name: str) -> Outcome | str:
     if original is None:
         return "no run has failed"
 
-    explain = [options.grudge, "--quiet", "explain", original, "--budget", options.budget, "--jobs", "1", "--json"]
-    explanation = json.loads(subprocess.run(explain, capture_output=True, check=False).stdout or "{}")
+    explanation = explain(options, original)
     needs = explanation.get("needs", explanation)
     if "test" not in needs:
         return "no faults were named"
