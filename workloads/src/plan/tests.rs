@@ -153,6 +153,21 @@ fn without_a_last_phase_writes_that_hang_beside_reads_are_a_doubt() {
 }
 
 #[test]
+fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_out_yet() {
+    let main = Shared::new(Gen::mix([repeat("read"), repeat("write")]).start(&mut scope(1)));
+    simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
+
+    for broken in (0..WORKERS).map(Worker) {
+        let mut last = UntilServed::new(main.clone(), Duration::from_secs(10));
+        let history = simulate(&mut last, WORKERS, |_, worker, operation| {
+            let hangs = worker == broken && operation.f == "write";
+            (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
+        });
+        assert_eq!(check_all(vec![last.check()], &history).len(), 1, "{broken:?}");
+    }
+}
+
+#[test]
 fn without_a_last_phase_writes_that_come_back_are_no_doubt() {
     assert_eq!(doubt_about_writes(&Gen::mix([repeat("read"), repeat("write")]), 90), None);
 }

@@ -1,7 +1,7 @@
 //! The recovery of a plan that has no last phase: its workers go on with the main operations.
 //!
-//! Each of them needs one success. But a system may serve reads while its writes hang for good. So they also go on while
-//! an operation that used to succeed has had no answer to its last call.
+//! Each of them needs one success. But a system may serve reads while its writes hang for good. So a worker also waits
+//! for each other operation that has ever succeeded in the run, as long as there is a chance that it is drawn again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -17,8 +17,9 @@ use crate::operation::Invocation;
 /// The share of the time for recovery after which workers that are served give up. The runner must not end the phase
 /// first.
 const USED_SHARE: f64 = 0.8;
-/// The successes after which a worker stops waiting for an operation to be drawn again. It may belong to an earlier phase.
-const MAX_SUCCESSES: u32 = 20;
+/// After so many successes without a timeout, a worker stops waiting for an operation. That may belong to an earlier phase
+/// of the plan, or be refused for a good reason.
+const ENOUGH_SUCCESSES: u32 = 20;
 
 /// The main operations, which two phases use in turn.
 #[derive(Clone)]
@@ -28,13 +29,11 @@ struct Main {
     generator: Boxed<Invocation>,
     /// The operations that have ever succeeded.
     served: BTreeSet<String>,
-    /// Those of them whose last call has an unknown outcome.
-    unanswered: BTreeSet<String>,
 }
 
 impl Shared {
     pub(super) fn new(generator: Boxed<Invocation>) -> Shared {
-        Shared(Arc::new(Mutex::new(Main { generator, served: BTreeSet::new(), unanswered: BTreeSet::new() })))
+        Shared(Arc::new(Mutex::new(Main { generator, served: BTreeSet::new() })))
     }
 
     fn main(&self) -> MutexGuard<'_, Main> {
@@ -49,42 +48,37 @@ impl Generator<Invocation> for Shared {
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let mut main = self.main();
-        let was_served = main.served.contains(&event.f);
-
-        match event.kind {
-            _ if worker.is_none() => {}
-            Kind::Ok if !was_served => _ = main.served.insert(event.f.clone()),
-            Kind::Info if was_served => _ = main.unanswered.insert(event.f.clone()),
-            Kind::Ok | Kind::Fail => _ = main.unanswered.remove(&event.f),
-            Kind::Invoke | Kind::Info => {}
+        if worker.is_some() && event.kind == Kind::Ok && !main.served.contains(&event.f) {
+            main.served.insert(event.f.clone());
         }
         main.generator.update(now, worker, event);
     }
 }
 
-/// Ends for each worker once it is served, and no operation is known to hang.
+/// Ends for each worker once its node serves it again.
 pub(super) struct UntilServed {
     inner: Shared,
     limit: Duration,
     began: Option<Duration>,
-    successes: BTreeMap<Worker, u32>,
-    /// The operations of which a call has had no answer in this phase.
-    timed_out: BTreeSet<String>,
+    workers: BTreeMap<Worker, Service>,
     /// The operation that still had no answer at the limit.
     hanging: Arc<OnceLock<String>>,
+}
+
+/// What one worker has got in this phase.
+#[derive(Default)]
+struct Service {
+    succeeded: BTreeSet<String>,
+    /// The operations that used to succeed, and whose last call has an unknown outcome.
+    unanswered: BTreeSet<String>,
+    /// The number of successes since the last such call.
+    successes: u32,
 }
 
 impl UntilServed {
     pub(super) fn new(inner: Shared, recovery: Duration) -> UntilServed {
         let limit = recovery.mul_f64(USED_SHARE);
-        UntilServed {
-            inner,
-            limit,
-            began: None,
-            successes: BTreeMap::new(),
-            timed_out: BTreeSet::new(),
-            hanging: Arc::default(),
-        }
+        UntilServed { inner, limit, began: None, workers: BTreeMap::new(), hanging: Arc::default() }
     }
 
     /// Creates the check that is reported only if an operation has had no answer until the end.
@@ -99,14 +93,18 @@ impl UntilServed {
         })
     }
 
-    /// Returns true if a worker with so many successes has nothing left to find out.
-    fn is_done(&self, successes: u32, is_late: bool) -> bool {
-        let main = self.inner.main();
-        let Some(f) = main.unanswered.intersection(&self.timed_out).next() else {
-            return main.unanswered.is_empty() || successes >= MAX_SUCCESSES || is_late;
-        };
+    /// Returns true if a worker has nothing left to find out.
+    fn is_done(&self, service: &Service, is_late: bool) -> bool {
+        if service.succeeded.is_empty() {
+            return false;
+        }
 
-        if is_late {
+        let has_got_all = service.unanswered.is_empty() && service.succeeded == self.inner.main().served;
+        if has_got_all || service.successes >= ENOUGH_SUCCESSES {
+            return true;
+        }
+
+        if let Some(f) = service.unanswered.first().filter(|_| is_late) {
             self.hanging.get_or_init(|| f.clone());
         }
         is_late
@@ -115,24 +113,40 @@ impl UntilServed {
 
 impl Generator<Invocation> for UntilServed {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        let is_late = now >= *self.began.get_or_insert(now) + self.limit;
-        if self.successes.get(&worker).is_some_and(|successes| self.is_done(*successes, is_late)) {
+        let end = *self.began.get_or_insert(now) + self.limit;
+        if self.workers.get(&worker).is_some_and(|service| self.is_done(service, now >= end)) {
             return Next::Done;
         }
 
         // A worker must not wait for the end of a phase that the finished ones will never reach.
+        let has_succeeded = |service: &Service| !service.succeeded.is_empty();
         match self.inner.next(now, worker) {
-            Next::Wait if !self.successes.is_empty() => Next::Done,
+            Next::Wait if self.workers.values().any(has_succeeded) => Next::Done,
+
+            // Nor does one that is served wait for an operation that is due only after its time.
+            Next::At(time) if time >= end && self.workers.get(&worker).is_some_and(has_succeeded) => Next::Done,
             next => next,
         }
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        match (worker, event.kind) {
-            (Some(worker), Kind::Ok) => *self.successes.entry(worker).or_default() += 1,
-            (Some(_), Kind::Info) => _ = self.timed_out.insert(event.f.clone()),
-            _ => {}
-        }
         self.inner.update(now, worker, event);
+
+        let Some(worker) = worker else { return };
+        let service = self.workers.entry(worker).or_default();
+
+        match event.kind {
+            Kind::Ok => {
+                service.succeeded.insert(event.f.clone());
+                service.unanswered.remove(&event.f);
+                service.successes += 1;
+            }
+            Kind::Fail => _ = service.unanswered.remove(&event.f),
+            Kind::Info if self.inner.main().served.contains(&event.f) => {
+                service.unanswered.insert(event.f.clone());
+                service.successes = 0;
+            }
+            Kind::Info | Kind::Invoke => {}
+        }
     }
 }
