@@ -6,6 +6,7 @@ use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::Results;
 use grudge_testbed::finding::{CheckId, Findings};
+use grudge_testbed::spec::require::Require;
 use grudge_testbed::spec::{TestSpec, to_std};
 use grudge_testbed::store::RunFolder;
 use grudge_workloads::check::Doubt;
@@ -16,6 +17,8 @@ use jiff::SignedDuration;
 use crate::run::runner::history_file;
 
 const LONG_TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+/// The time in which one worker makes enough of such calls for a verdict.
+const LONG_TEST: SignedDuration = SignedDuration::from_mins(5);
 /// Operations a second.
 const LOW_RATE: f64 = 20.0;
 
@@ -74,7 +77,9 @@ impl Slowness {
         match self {
             Slowness::Calls => TestSpec { timeout: LONG_TIMEOUT, ..trial },
             Slowness::Queue { nodes } => {
-                TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, recovery: usual.recovery, ..trial }
+                // Such a server completes only a few calls in the time of a trial.
+                let require = Require { ok: 1, ..trial.require };
+                TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, recovery: usual.recovery, require, ..trial }
             }
             Slowness::Backlog => TestSpec { rate: Some(LOW_RATE), recovery: usual.recovery, ..trial },
             Slowness::Refusals => TestSpec { recovery: usual.recovery, ..trial },
@@ -98,7 +103,9 @@ impl Slowness {
     pub(super) fn options(self) -> String {
         match self {
             Slowness::Calls => format!("--timeout {LONG_TIMEOUT:#}"),
-            Slowness::Queue { nodes } => format!("--timeout {LONG_TIMEOUT:#} --concurrency {nodes}"),
+            Slowness::Queue { nodes } => {
+                format!("--timeout {LONG_TIMEOUT:#} --concurrency {nodes} --time {LONG_TEST:#}")
+            }
             Slowness::Backlog => format!("--rate {LOW_RATE}"),
             Slowness::Refusals => String::new(),
         }
