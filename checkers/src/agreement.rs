@@ -6,7 +6,8 @@
 use std::time::Instant;
 
 use crate::checker::Checker;
-use crate::gate::{Choice, Criterion, Doubt, Judged, ObjectKind};
+use crate::gate::ObjectKind::{Containers, Counters, GrowingSets, Registers};
+use crate::gate::{Choice, Criterion, Doubt, Judged};
 use crate::history::log::{KeyQuestion, LogFile, LogReading, OperationLog};
 use crate::log_check::{self, LogRequest};
 use crate::verdict::Verdict;
@@ -50,8 +51,6 @@ fn doubts(judged: &Judged) -> Vec<Doubt> {
 /// Returns true if a criterion follows the state of each object. One that only compares operations, as the check for
 /// duplicate ids does, may accept a history that is split in any way.
 fn notices_wrong_keys(criterion: &Criterion) -> bool {
-    use ObjectKind::{Containers, Counters, GrowingSets, Registers};
-
     matches!(criterion.checker(), None | Some(Checker::Linearizable(_)))
         || matches!(criterion.profile().objects, Registers | GrowingSets | Containers | Counters)
 }
@@ -110,7 +109,12 @@ impl Readings<'_> {
             return None;
         }
 
-        keys.by_cells().into_iter().find_map(|choice| {
+        // A read of a set or a counter depends on all updates before it. Any other is right or wrong about only one, so
+        // it takes many of them to rule out chance.
+        let profile = judged.criterion.profile();
+        let needs_reads = !profile.observers.is_empty() && !matches!(profile.objects, GrowingSets | Counters);
+
+        keys.by_cells(|effect| !needs_reads || effect.reads()).into_iter().find_map(|choice| {
             let choices = vec![choice];
             let verdict = self.judge(&choices)?.judgement.verdict;
             (verdict == Verdict::Valid).then(|| Dissent { taken: vec![keys.taken()], choices, verdict })

@@ -76,13 +76,16 @@ impl Model for FencedMutex {
         };
 
         // Some clients repeat the token in the completion, others have it only in the call.
-        let lacks_token = completion.value.is_null() || completion.value.is_boolean();
+        let is_release = Action::of(operation.f()) == Some(Action::Release);
+        let is_remark = completion.value.is_null() || completion.value.is_boolean();
+        let lacks_token = is_remark || is_release && !completion.value.is_i64();
         let value = if lacks_token { &operation.invoke.value } else { &completion.value };
-        if value.is_null() && Action::of(operation.f()) == Some(Action::Release) {
-            return Ok(Meaning::Never);
-        }
 
         let Some(token) = value.as_i64() else {
+            if is_release {
+                return Ok(Meaning::Never);
+            }
+
             return Err(format!(
                 "expected an integer, the fencing token, as the value of `{}`, found `{value}`",
                 operation.f()

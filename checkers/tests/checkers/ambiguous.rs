@@ -50,6 +50,8 @@ fn a_column_that_makes_no_sense_as_answers_is_no_reading() {
         (&["write,1,success", "read,1,success"][..], "does not have"),
         (&["write,1,", "read,1,hit", "write,2,", "read,2,miss"], "does not have"),
         (&["write,1,1", "write,2,1", "read,2,1"], "does not have"),
+        (&["read,,404", "write,5,201", "read,5,200"], "does not have"),
+        (&["read,,404", "write,5,201"], "does not have"),
         (&["write,true,true", "write,false,true", "read,false,true"], "does not have"),
         (&["write,1,", "read,-,1"], "`result` has"),
         (&["write,0,", "read,0,0", "write,1,", "read,0,1"], "`result` has"),
@@ -161,6 +163,13 @@ fn a_column_of_any_name_may_be_a_part_of_the_key() {
 }
 
 #[test]
+fn two_columns_may_have_the_keys_beside_an_unrelated_one() {
+    let round = ["write,a,x,1,N", "write,b,x,2,M", "write,a,y,1,7", "read,a,x,2,N", "read,b,x,1,M", "read,a,y,2,7"];
+    let said = of_rounds("f,shelf,seat,attempt,value", &round, &[]);
+    assert!(said.contains("but valid with `--key-part shelf --key-part seat`"), "{said}");
+}
+
+#[test]
 fn a_column_that_hides_a_violation_by_other_means_has_no_keys() {
     for (columns, round, last) in [
         // Two replicas that never exchange their writes.
@@ -170,6 +179,7 @@ fn a_column_that_hides_a_violation_by_other_means_has_no_keys() {
         ("f,message,value", &["enqueue,N,N", "enqueue,M,M", "dequeue,M,M", "dequeue,N,N"], &[]),
         // Labels that have nothing to do with the values.
         ("f,colour,value", &["write,x,N", "write,y,M", "read,x,M"], &["read,x,2"]),
+        ("f,colour,value", &["write,x,N", "write,y,M"], &["read,x,40"]),
         ("f,colour,value", &["generate,x,N", "generate,y,M"], &["generate,y,2"]),
     ] {
         let said = of_rounds(columns, round, last);
@@ -231,6 +241,7 @@ fn numbers_that_nobody_hands_back_may_be_tokens_that_fall() {
 fn a_release_without_a_token_leaves_both_readings_of_a_lock() {
     assert_says("f,value", &["acquire,5", "acquire,6", "release,"], "unknown", "but invalid with `--model mutex`");
     assert_says("f,value", &["acquire,7", "release,", "acquire,3", "acquire,7"], "invalid", "");
+    assert_says("f,value", &["acquire,1", "release,true", "acquire,2", "release,OK"], "valid", "");
 }
 
 #[test]

@@ -63,6 +63,9 @@ fn an_aborted_poll_does_not_prove_a_send_of_unknown_outcome() {
         "3 poll [[:poll]] -> ok [[:poll {:k [[0 7] [2 9]]}]]",
     ];
     assert_verdict("kafka", &operations, "valid");
+
+    let misplaced = "2 txn [[:poll]] -> fail [[:poll {:k [[0 8]]}]]";
+    assert_verdict("kafka", &[operations[0], operations[1], misplaced], "invalid: inconsistent-offsets");
 }
 
 #[test]

@@ -64,6 +64,46 @@ impl Cells {
     }
 }
 
+/// What the column `result` has of the statuses of calls.
+#[derive(Default)]
+struct Statuses {
+    /// True if an update has ended with a code of success, such as 201.
+    has_code_of_update: bool,
+    /// True if a read has ended with another code of HTTP, such as 404.
+    has_other_code: bool,
+    has_other_cell: bool,
+    /// True if a read has a number or a Boolean there.
+    has_data_of_read: bool,
+    /// True if a read has anything in `value`.
+    has_value_of_read: bool,
+}
+
+impl Statuses {
+    fn push(&mut self, row: &Row) {
+        let is_read = row.may_answer_in_value();
+        self.has_value_of_read |= is_read && !row.value.is_null();
+        self.has_data_of_read |= is_read && (row.result.is_boolean() || row.result.is_number());
+
+        if is_status(&row.result) {
+            self.has_code_of_update |= !is_read && row.result.is_number() && row.result != row.value;
+        } else if is_read && matches!(row.result.as_u64(), Some(100..=599)) {
+            self.has_other_code = true;
+        } else {
+            self.has_other_cell = true;
+        }
+    }
+
+    /// Returns true if the column has nothing else. 404 is a status only where updates have codes, too.
+    fn fill_column(&self) -> bool {
+        !self.has_other_cell && (!self.has_other_code || self.has_code_of_update)
+    }
+
+    /// Returns true if `false` or 200 may also be what reads have found, since they have nothing else.
+    fn may_be_answers(&self) -> bool {
+        self.has_data_of_read && !self.has_value_of_read && !self.has_code_of_update
+    }
+}
+
 impl OperationLog {
     /// Decides whether the column `result` of this name has the answers, and returns false if it is unused.
     pub(super) fn settle_result(&mut self, column: &str, has_values: bool, keeps_unused: bool) -> bool {
@@ -123,12 +163,10 @@ impl OperationLog {
         let mut results = Cells::default();
         let mut all_results = Cells::default();
 
-        let mut has_only_statuses = true;
+        let mut statuses = Statuses::default();
         let mut has_conflict = false;
         let mut has_like_types = false;
         let mut is_remark_on_writes = false;
-        let mut has_only_empty_values = true;
-        let mut has_data_like_status = false;
 
         for row in self.successes() {
             // Its `value` is its argument, so only `result` can have its answer.
@@ -137,12 +175,10 @@ impl OperationLog {
             }
 
             all_results.push(&row.result, &written);
-            has_only_statuses &= is_status(&row.result);
+            statuses.push(&row);
             if row.may_answer_in_value() {
                 values.push(&row.value, &written);
                 results.push(&row.result, &written);
-                has_only_empty_values &= row.value.is_null();
-                has_data_like_status |= row.result.is_boolean() || row.result.is_number();
                 has_conflict |= !is_call_of(&row.value, &row.result);
                 has_like_types |= row.result.is_null() || discriminant(&row.value) == discriminant(&row.result);
             } else if row.action.is_some_and(Action::takes_data) {
@@ -150,9 +186,8 @@ impl OperationLog {
             }
         }
 
-        // `false` or 200 may also be what a read has found, if it has nothing else and updates end in another way.
-        let is_only_answer = has_only_empty_values && has_data_like_status && all_results.varies;
-        if has_only_statuses && !results.has_written && is_only_answer {
+        let has_only_statuses = statuses.fill_column();
+        if has_only_statuses && !results.has_written && all_results.varies && statuses.may_be_answers() {
             return AnswerColumn::Either;
         }
 

@@ -153,7 +153,11 @@ impl<'h> Logs<'h> {
             for message in batch.polled.iter().flatten() {
                 let Some(delivery) = self.deliveries.get_mut(&message.name()) else { continue };
                 delivery.may_be_polled |= batch.operation.outcome() == Outcome::Info;
-                if delivery.is_committed {
+
+                // Another message at its offset is a conflict all the same.
+                let Delivery { is_committed, sent, .. } = *delivery;
+                let may_be_sent = sent.is_some_and(|sent| sent.outcome() != Outcome::Fail);
+                if is_committed || may_be_sent && self.at_offset_of(message).is_some() {
                     self.put(message, batch.operation);
                 }
             }
@@ -185,8 +189,12 @@ impl<'h> Logs<'h> {
 
     /// Returns true if a message is at its offset in its log.
     pub(super) fn contains(&self, message: &Message<'h>) -> bool {
-        let there = self.logs.get(&message.key).zip(message.offset).and_then(|(log, offset)| log.get(&offset));
-        there.is_some_and(|(value, _)| *value == message.value)
+        self.at_offset_of(message) == Some(message.value)
+    }
+
+    /// Returns the value that its log has at the offset of a message.
+    fn at_offset_of(&self, message: &Message<'h>) -> Option<&'h Value> {
+        Some(self.logs.get(&message.key)?.get(&message.offset?)?.0)
     }
 
     /// Returns the number of polled messages.

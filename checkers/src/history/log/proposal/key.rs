@@ -11,15 +11,17 @@ use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::columns;
 use crate::gate::{Assumed, Choice};
-use crate::history::Action;
 use crate::history::log::mapping::{Field, Mapping};
 use crate::history::log::survey::{self, Survey};
 use crate::history::log::table::{self, Extent, LogFile, TableRow};
+use crate::history::{Action, Effect};
 
-/// If clients come back to labels so often, an unrelated column practically never makes a history valid.
+/// If clients come back to labels so often, a column hardly makes a history valid by chance.
 const MIN_RETURNS: usize = 16;
 /// The number of rows in which they have to do that.
 const MAX_ROWS: usize = 10_000;
+/// The most columns of which all combinations are tried. Each costs a check.
+const MAX_COMBINED: usize = 4;
 
 /// The question which columns of some files name their objects, where the user has not answered it.
 pub(crate) struct KeyQuestion<'a> {
@@ -67,8 +69,9 @@ impl<'a> KeyQuestion<'a> {
         (!plausible.is_empty()).then(|| Assumed::in_doubt(&statement, self.taken(), self.choices(&plausible)))
     }
 
-    /// Returns the readings with the columns of any name that clients use as they use keys.
-    pub(crate) fn by_cells(&self) -> Vec<Choice> {
+    /// Returns the readings with the columns of any name that clients use as they use keys. Only the calls count
+    /// that are `is_evidence`.
+    pub(crate) fn by_cells(&self, is_evidence: impl Fn(Effect) -> bool) -> Vec<Choice> {
         let mut open = Vec::from_iter(self.candidates().map(RevisitedColumn::new));
         if open.is_empty() {
             return Vec::new();
@@ -81,7 +84,7 @@ impl<'a> KeyQuestion<'a> {
             let operation = row.operation();
             let is_call = !has_calls || survey::is_call(&row.field(Field::Type));
 
-            if is_call && Action::of(&operation).is_some_and(|action| action.effect().writes()) {
+            if is_call && Action::of(&operation).is_some_and(|action| is_evidence(action.effect())) {
                 let client = row.field(Field::Process);
                 open.iter_mut().for_each(|column| column.push(&row.cell(column.name), &operation, &client));
             }
@@ -94,15 +97,23 @@ impl<'a> KeyQuestion<'a> {
         self.choices(&Vec::from_iter(revisited.map(|column| column.name)))
     }
 
-    /// Returns a reading for each of these columns, and one in which they name the objects together.
+    /// Returns a reading for each of these columns, and those in which several name the objects together.
     fn choices(&self, names: &[&str]) -> Vec<Choice> {
         let alone = |name: &&str| match self.survey.has_column(Field::Key) {
             true => Choice::KeyParts(vec![(*name).to_owned()]),
             false => Choice::Column((*name).to_owned(), Field::Key),
         };
 
-        let together = (names.len() > 1).then(|| Choice::KeyParts(names.iter().map(ToString::to_string).collect()));
-        names.iter().map(alone).chain(together).collect()
+        // Each bit of a number stands for a column.
+        let first = &names[..names.len().min(MAX_COMBINED)];
+        let mut sets = Vec::from_iter((0..1_u32 << first.len()).filter(|set| set.count_ones() > 1));
+        sets.sort_by_key(|set| set.count_ones());
+
+        let together = |set: u32| {
+            let members = first.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);
+            Choice::KeyParts(members.map(|(_, name)| (*name).to_owned()).collect())
+        };
+        names.iter().map(alone).chain(sets.into_iter().map(together)).collect()
     }
 
     /// Returns the names of the unused columns. Those that tell who has made a call are left out, since replicas that
@@ -186,25 +197,25 @@ impl<'s> NamedColumn<'s> {
     }
 }
 
-/// A column of any name, and how often a client has come back to a label to repeat an update.
+/// A column of any name, and how often a client has come back to a label to repeat an operation.
 ///
 /// That never happens with a property of a client, such as its region, with one of a value, such as its revision, or with
 /// one of a period, such as the term of a leader. Each of those can make a wrong history look right.
 struct RevisitedColumn<'s> {
     name: &'s str,
-    /// The label of the last update of each client, both as hashes.
+    /// The label of the last call of each client, both as hashes.
     last_labels: FxHashMap<u64, u64>,
-    /// The hashes of the label, the operation and the client of each update.
-    updates: FxHashSet<[u64; 3]>,
+    /// The hashes of the label, the operation and the client of each call.
+    calls: FxHashSet<[u64; 3]>,
     returns: usize,
 }
 
 impl<'s> RevisitedColumn<'s> {
     fn new(name: &'s str) -> Self {
-        RevisitedColumn { name, last_labels: FxHashMap::default(), updates: FxHashSet::default(), returns: 0 }
+        RevisitedColumn { name, last_labels: FxHashMap::default(), calls: FxHashSet::default(), returns: 0 }
     }
 
-    /// Takes the next update.
+    /// Takes the next call.
     fn push(&mut self, label: &str, operation: &str, client: &str) {
         if label.is_empty() {
             return;
@@ -212,7 +223,7 @@ impl<'s> RevisitedColumn<'s> {
 
         let [label, operation, client] = [label, operation, client].map(hash);
         let has_changed = self.last_labels.insert(client, label).is_some_and(|last| last != label);
-        let is_repeated = !self.updates.insert([label, operation, client]);
+        let is_repeated = !self.calls.insert([label, operation, client]);
         self.returns += usize::from(has_changed && is_repeated);
     }
 }
