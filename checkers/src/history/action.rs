@@ -1,7 +1,7 @@
 //! What the documented operations do, for all code that is not written for one model.
 //!
-//! A [mapping](super::log::Mapping::operations) gives a name from this table to each
-//! operation that a user's file calls otherwise.
+//! A [mapping](super::log::Mapping::operations) gives a name from this table to each operation that a user's file calls
+//! otherwise.
 
 use super::Effect;
 

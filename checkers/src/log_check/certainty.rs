@@ -47,6 +47,15 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
     if profile.shows_all && !has_spans { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
 }
 
+/// Returns true if an operation that was written as called before the last of the `shown` ones may have been called later.
+pub(super) fn is_order_of_calls_open(log: &OperationLog, order: &HappenedBefore, shown: &[OpId]) -> bool {
+    let Some(&last) = shown.last() else { return false };
+    let start = log.op(last).start;
+
+    let is_near = |op: &OpId| (start.saturating_sub(order.skew)..=start).contains(&log.op(*op).start);
+    log.ops().filter(is_near).any(|op| op != last && !order.has_one_clock([op, last]))
+}
+
 /// Returns a violation that stands although the last of the `shown` operations may have been called earlier than the others
 /// of its time. An element that one read misses is not lost if a read that shows it may have begun later.
 pub(super) fn despite_order_of_calls(

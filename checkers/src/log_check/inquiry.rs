@@ -100,7 +100,9 @@ impl<'a> Inquiry<'a> {
     /// Returns what a strategy finds, whether or not it can prove that.
     pub(super) fn run(&mut self, strategy: StrategyName, bounds: Bounds) -> Option<Outcome> {
         let outcome = self.find(strategy, bounds)?;
-        if !outcome.is_invalid() || !self.profile.compares_calls || self.order.skew == 0 {
+        let may_rest_on_calls = outcome.is_invalid() && self.profile.compares_calls && self.order.skew > 0;
+        if !may_rest_on_calls || !certainty::is_order_of_calls_open(self.trial.log, self.order, &outcome.evidence.shown)
+        {
             return Some(outcome);
         }
 

@@ -85,5 +85,6 @@ pub(super) fn exists<R: Replay>(object: &R, candidates: &[Candidate<'_>], mut st
 
 /// The most states with which a new one is compared, so that a step does not get slower and slower.
 const MAX_COMPARED: usize = 16;
-/// The cost of an attempt beside one step for each pending candidate. It also bounds the number of attempts that are kept in memory.
+/// The cost of an attempt beside one step for each pending candidate. It also bounds the number of attempts that are
+/// kept in memory.
 const STEPS_PER_ATTEMPT: u64 = 16;

@@ -42,6 +42,12 @@ fn an_element_is_not_lost_if_a_read_that_shows_it_may_have_begun_last() {
 }
 
 #[test]
+fn a_loss_that_one_clock_shows_stands_under_any_skew() {
+    let rows = "a,ok,add,7,10,12\nb,ok,read,[7],100,101\nb,ok,read,[],105,106\n";
+    assert_says(&of_rows(rows, Some("set-full"), 20), "invalid", "lost");
+}
+
+#[test]
 fn a_cycle_may_pass_through_the_order_of_two_clocks() {
     let row = |client: &str, step: Value, start: u64| {
         format!("{client},ok,txn,{},{start},{}\n", quoted(&json!([step])), start + 1)

@@ -314,7 +314,7 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
             " Do the nodes know each other, by {peers}?"
         }
         _ if results.judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_speed)) => {
-            " Those are options of `grudge test`, so run that next."
+            " Those are options of `grudge test`."
         }
         _ => "",
     };

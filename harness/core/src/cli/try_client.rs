@@ -97,7 +97,7 @@ pub(super) fn run(args: &TryArgs) -> Result<Exit, Failure> {
 
     text.push_str(&terminal::judgements(&judgements));
     if judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_speed)) {
-        text.push_str("Those are options of `grudge test`, so run that next.\n");
+        text.push_str("Those are options of `grudge test`.\n");
     }
     terminal::print(&text);
 
