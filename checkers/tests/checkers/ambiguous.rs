@@ -52,6 +52,7 @@ fn a_column_that_makes_no_sense_as_answers_is_no_reading() {
         (&["write,1,1", "write,2,1", "read,2,1"], "does not have"),
         (&["read,,404", "write,5,201", "read,5,200"], "does not have"),
         (&["read,,404", "write,5,201"], "does not have"),
+        (&["read,,404", "write,5,", "read,5,200"], "does not have"),
         (&["write,true,true", "write,false,true", "read,false,true"], "does not have"),
         (&["write,1,", "read,-,1"], "`result` has"),
         (&["write,0,", "read,0,0", "write,1,", "read,0,1"], "`result` has"),

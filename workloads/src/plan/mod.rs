@@ -48,8 +48,8 @@ impl Plan {
     /// Sets what each worker does after the last fault has healed. It repeats each operation until that succeeds, and
     /// the system has recovered if all workers finish within `--recovery`.
     ///
-    /// Without it, each worker goes on with the main operations until each that has ever succeeded does so again, or
-    /// until it has had 20 successes without a timeout.
+    /// Without it, each worker goes on with the main operations until each that has ever succeeded is answered again, or
+    /// until it has had 100 successes without a timeout.
     #[must_use]
     pub fn finally(self, last: Gen) -> Plan {
         Plan { last: Some(last), ..self }

@@ -168,6 +168,17 @@ fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_ou
 }
 
 #[test]
+fn without_a_last_phase_a_worker_that_is_served_does_not_wait_for_an_operation_that_is_refused() {
+    let main = Shared::new(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)));
+    simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
+
+    let history = simulate(&mut UntilServed::new(main, Duration::from_secs(100)), WORKERS, |_, _, operation| {
+        (Duration::from_millis(50), if operation.f == "buy" { Outcome::fail("sold-out") } else { Outcome::ok(0, None) })
+    });
+    assert!(successes(&history, "read").len() < 5 * WORKERS);
+}
+
+#[test]
 fn without_a_last_phase_writes_that_come_back_are_no_doubt() {
     assert_eq!(doubt_about_writes(&Gen::mix([repeat("read"), repeat("write")]), 90), None);
 }

@@ -18,8 +18,8 @@ use crate::operation::Invocation;
 /// first.
 const USED_SHARE: f64 = 0.8;
 /// After so many successes without a timeout, a worker stops waiting for an operation. That may belong to an earlier phase
-/// of the plan, or be refused for a good reason.
-const ENOUGH_SUCCESSES: u32 = 20;
+/// of the plan.
+const ENOUGH_SUCCESSES: u32 = 100;
 
 /// The main operations, which two phases use in turn.
 #[derive(Clone)]
@@ -68,7 +68,8 @@ pub(super) struct UntilServed {
 /// What one worker has got in this phase.
 #[derive(Default)]
 struct Service {
-    succeeded: BTreeSet<String>,
+    /// The operations that have succeeded, or were refused once another had. A shop that is sold out is right to do that.
+    answered: BTreeSet<String>,
     /// The operations that used to succeed, and whose last call has an unknown outcome.
     unanswered: BTreeSet<String>,
     /// The number of successes since the last such call.
@@ -95,11 +96,11 @@ impl UntilServed {
 
     /// Returns true if a worker has nothing left to find out.
     fn is_done(&self, service: &Service, is_late: bool) -> bool {
-        if service.succeeded.is_empty() {
+        if service.answered.is_empty() {
             return false;
         }
 
-        let has_got_all = service.unanswered.is_empty() && service.succeeded == self.inner.main().served;
+        let has_got_all = service.unanswered.is_empty() && service.answered.is_superset(&self.inner.main().served);
         if has_got_all || service.successes >= ENOUGH_SUCCESSES {
             return true;
         }
@@ -119,7 +120,7 @@ impl Generator<Invocation> for UntilServed {
         }
 
         // A worker must not wait for the end of a phase that the finished ones will never reach.
-        let has_succeeded = |service: &Service| !service.succeeded.is_empty();
+        let has_succeeded = |service: &Service| !service.answered.is_empty();
         match self.inner.next(now, worker) {
             Next::Wait if self.workers.values().any(has_succeeded) => Next::Done,
 
@@ -137,11 +138,16 @@ impl Generator<Invocation> for UntilServed {
 
         match event.kind {
             Kind::Ok => {
-                service.succeeded.insert(event.f.clone());
+                service.answered.insert(event.f.clone());
                 service.unanswered.remove(&event.f);
                 service.successes += 1;
             }
-            Kind::Fail => _ = service.unanswered.remove(&event.f),
+            Kind::Fail => {
+                service.unanswered.remove(&event.f);
+                if !service.answered.is_empty() {
+                    service.answered.insert(event.f.clone());
+                }
+            }
             Kind::Info if self.inner.main().served.contains(&event.f) => {
                 service.unanswered.insert(event.f.clone());
                 service.successes = 0;

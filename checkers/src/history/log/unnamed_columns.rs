@@ -72,6 +72,8 @@ struct Statuses {
     /// True if a read has ended with another code of HTTP, such as 404.
     has_other_code: bool,
     has_other_cell: bool,
+    /// True if such a cell is that of a read.
+    has_other_cell_of_read: bool,
     /// True if a read has a number or a Boolean there.
     has_data_of_read: bool,
     /// True if a read has anything in `value`.
@@ -90,6 +92,7 @@ impl Statuses {
             self.has_other_code = true;
         } else {
             self.has_other_cell = true;
+            self.has_other_cell_of_read |= is_read;
         }
     }
 
@@ -205,7 +208,9 @@ impl OperationLog {
         let is_placeholder = !values.varies && results.varies;
         match (values.has_written, results.has_written) {
             (false, true) => AnswerColumn::Result,
-            (true, false) if is_remark_on_writes || !has_like_types => AnswerColumn::Value,
+            (true, false) if is_remark_on_writes || !has_like_types || !statuses.has_other_cell_of_read => {
+                AnswerColumn::Value
+            }
             (true, true) | (false, false) if is_placeholder => AnswerColumn::Result,
             _ => AnswerColumn::Either,
         }

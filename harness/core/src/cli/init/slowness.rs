@@ -77,9 +77,10 @@ impl Slowness {
         match self {
             Slowness::Calls => TestSpec { timeout: LONG_TIMEOUT, ..trial },
             Slowness::Queue { nodes } => {
-                // Such a server completes only a few calls in the time of a trial.
+                // Such a server completes only a few calls even in the time of a whole test.
                 let require = Require { ok: 1, ..trial.require };
-                TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, recovery: usual.recovery, require, ..trial }
+                let TestSpec { time, recovery, .. } = *usual;
+                TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, time, recovery, require, ..trial }
             }
             Slowness::Backlog => TestSpec { rate: Some(LOW_RATE), recovery: usual.recovery, ..trial },
             Slowness::Refusals => TestSpec { recovery: usual.recovery, ..trial },
