@@ -1,12 +1,14 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
 use rustc_hash::FxHashSet;
+use serde_json::Value;
 
 use super::outcome::Outcome;
 use super::spans;
 use super::trial::Trial;
 use crate::gate::OrderUse;
 use crate::graph::{Bounds, HappenedBefore, NEVER, OpId};
+use crate::history::Event;
 use crate::history::log::{OperationLog, Timeline};
 use crate::verdict::Verdict;
 
@@ -47,13 +49,27 @@ pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeli
     if profile.shows_all && !has_spans { shown.iter().copied().all(is_settled) } else { log.ops().all(is_settled) }
 }
 
-/// Returns true if an operation that was written as called before the last of the `shown` ones may have been called later.
-pub(super) fn is_order_of_calls_open(log: &OperationLog, order: &HappenedBefore, shown: &[OpId]) -> bool {
-    let Some(&last) = shown.last() else { return false };
-    let start = log.op(last).start;
+/// Returns true if the last of the `shown` operations lacks an element of the others, and a read that shows this element
+/// may have been called after it.
+pub(super) fn is_order_of_calls_open(trial: &Trial<'_>, order: &HappenedBefore, shown: &[OpId]) -> bool {
+    let log = trial.log;
+    let elements = |op: OpId| match trial.events(op) {
+        [_, Event { value: Value::Array(found), .. }] => found,
+        [addition, _] => vec![addition.value],
+    };
 
-    let is_near = |op: &OpId| (start.saturating_sub(order.skew)..=start).contains(&log.op(*op).start);
-    log.ops().filter(is_near).any(|op| op != last && !order.has_one_clock([op, last]))
+    let Some(&last) = shown.last() else { return false };
+    let kept = FxHashSet::from_iter(elements(last));
+    let missed = FxHashSet::from_iter(shown.iter().flat_map(|op| elements(*op)).filter(|it| !kept.contains(it)));
+
+    let may_begin_later = |op: &OpId| {
+        let latest_start = log.op(*op).start.saturating_add(order.skew_between(*op, last));
+        log.op(*op).key == log.op(last).key && latest_start >= log.op(last).start
+    };
+    log.ops().filter(may_begin_later).any(|op| {
+        let [_, completion] = trial.events(op);
+        completion.value.as_array().is_some_and(|found| found.iter().any(|element| missed.contains(element)))
+    })
 }
 
 /// Returns a violation that stands although the last of the `shown` operations may have been called earlier than the others

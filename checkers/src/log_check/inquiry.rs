@@ -70,10 +70,10 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Returns true if its checker only asks whether one operation has returned before another was called. A view keeps
-    /// nothing else, not even the order of two calls.
+    /// nothing else, not even the order of two calls, so a violation that may rest on that is [tried again](Self::run).
     pub(super) fn allows_views(&self) -> bool {
         let is_recipe = matches!(self.trial.criterion.checker(), Some(Checker::Recipe(_)));
-        self.goes_by_times() && !self.profile.compares_calls && !is_recipe && !self.has_graph()
+        self.goes_by_times() && !is_recipe && !self.has_graph()
     }
 
     /// Returns the level of its transactions, if cycles through real time violate that.
@@ -100,9 +100,8 @@ impl<'a> Inquiry<'a> {
     /// Returns what a strategy finds, whether or not it can prove that.
     pub(super) fn run(&mut self, strategy: StrategyName, bounds: Bounds) -> Option<Outcome> {
         let outcome = self.find(strategy, bounds)?;
-        let may_rest_on_calls = outcome.is_invalid() && self.profile.compares_calls && self.order.skew > 0;
-        if !may_rest_on_calls || !certainty::is_order_of_calls_open(self.trial.log, self.order, &outcome.evidence.shown)
-        {
+        let may_rest_on_calls = outcome.is_invalid() && self.profile.compares_calls;
+        if !may_rest_on_calls || !certainty::is_order_of_calls_open(&self.trial, self.order, &outcome.evidence.shown) {
             return Some(outcome);
         }
 

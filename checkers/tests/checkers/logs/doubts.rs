@@ -43,8 +43,10 @@ fn an_element_is_not_lost_if_a_read_that_shows_it_may_have_begun_last() {
 
 #[test]
 fn a_loss_that_one_clock_shows_stands_under_any_skew() {
-    let rows = "a,ok,add,7,10,12\nb,ok,read,[7],100,101\nb,ok,read,[],105,106\n";
-    assert_says(&of_rows(rows, Some("set-full"), 20), "invalid", "lost");
+    for others in ["a,ok,add,7,10,12\n", "a,ok,add,7,95,96\n", "a,info,add,7,95,96\n"] {
+        let rows = format!("{others}b,ok,read,[7],100,101\nb,ok,read,[],105,106\n");
+        assert_says(&of_rows(&rows, Some("set-full"), 20), "invalid", "lost");
+    }
 }
 
 #[test]

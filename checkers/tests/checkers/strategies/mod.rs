@@ -14,7 +14,7 @@ use rand::seq::IndexedRandom;
 use serde_json::json;
 
 use self::brute_force::BruteForce;
-use self::system::{BALANCE, Log, Model};
+use self::system::{BALANCE, Log, Model, Step};
 use crate::common::fuzz::cases;
 use crate::common::logs;
 
@@ -176,5 +176,27 @@ fn a_violation_that_the_known_order_forces_is_found_by_one_strategy() {
         let verdict = judge(&log, Some(strategy), Duration::from_secs(600)).judged.judgement.verdict;
         assert_eq!(verdict.name(), "invalid", "{} with a skew of {}: {verdict}\n{}", model.name(), log.skew, log.csv());
         "invalid"
+    });
+}
+
+/// The system of these logs serves old states, but has never lost an element if a last read shows them all.
+#[test]
+fn stale_reads_are_no_loss_in_any_order_of_the_calls() {
+    cases(scaled(300, 10_000), |rng| {
+        let count = rng.random_range(SHORT);
+        let log = Log::random(rng, Model::Set, count);
+
+        // It begins after all others, and its clock is the furthest behind.
+        let end = log.calls.iter().map(|call| call.end).max().expect("there are calls");
+        let start = (end + 1).saturating_sub(log.skew);
+        let added = log.calls.iter().filter_map(|call| if let Step::Update(it) = call.step { Some(it) } else { None });
+        let all = logs::quoted(&json!(Vec::from_iter(added)));
+
+        let csv = format!("{}last,last,ok,read,,{all},{start},{}\n", log.csv(), end + 1);
+        let judged = logs::judge(&[&csv], &logs::request(Some("set-full"), log.skew));
+        let verdict = judged.judged.judgement.verdict;
+
+        assert_ne!(verdict.name(), "invalid", "a skew of {}: {verdict}\n{csv}", log.skew);
+        verdict.name()
     });
 }
