@@ -286,7 +286,14 @@ fn a_queue_works_on_redis() {
 
 #[test]
 fn clients_of_a_standby_find_the_primary() {
-    on_cluster("postgres", "list-append --nodes 2", 0, "serializable transactions: valid");
+    // On a busy machine, PostgreSQL itself can commit a cycle of three transactions: see `docs/transactions.md`.
+    let options = "list-append --nodes 2 --consistency snapshot-isolation";
+    on_cluster("postgres", options, 0, "snapshot-isolation transactions: valid");
+}
+
+#[test]
+fn clients_of_a_standby_are_serializable_at_the_primary() {
+    on_cluster("postgres", "adya-g2 --nodes 2", 0, "serializable predicates: valid");
 }
 
 #[test]
