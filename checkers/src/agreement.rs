@@ -21,7 +21,7 @@ pub fn demand(
     reading: &LogReading,
     request: &LogRequest,
 ) -> Option<Choice> {
-    let keys = KeyQuestion::of(files, &reading.mapping).filter(|_| reading.keyed != Some(true));
+    let keys = if reading.keyed == Some(true) { None } else { KeyQuestion::of(files, &reading.mapping) };
     judged.assumed.extend(keys.as_ref().and_then(KeyQuestion::by_names));
 
     // Nothing has been claimed, and what was assumed already names the options.

@@ -51,8 +51,6 @@ fn a_column_that_makes_no_sense_as_answers_is_no_reading() {
         (&["write,1,", "read,1,hit", "write,2,", "read,2,miss"], "does not have"),
         (&["write,1,1", "write,2,1", "read,2,1"], "does not have"),
         (&["read,,404", "write,5,201", "read,5,200"], "does not have"),
-        (&["read,,404", "write,5,201"], "does not have"),
-        (&["read,,404", "write,5,", "read,5,200"], "does not have"),
         (&["write,true,true", "write,false,true", "read,false,true"], "does not have"),
         (&["write,1,", "read,-,1"], "`result` has"),
         (&["write,0,", "read,0,0", "write,1,", "read,0,1"], "`result` has"),
@@ -70,6 +68,18 @@ fn the_only_answer_of_a_read_may_look_like_a_status() {
         assert_says("f,value,result", &rows, "unknown", "invalid with `--map result=result`, but valid with");
     }
     assert_says("f,value,result", &["read,,200", "write,1,200"], "valid", "does not have");
+}
+
+#[test]
+fn a_number_is_not_taken_for_a_status_by_its_size_alone() {
+    for rows in [
+        &["write,1,", "read,1,300"][..],
+        &["write,1,OK", "read,1,404"],
+        &["read,,404", "write,5,", "read,5,200"],
+        &["read,,404", "write,5,201"],
+    ] {
+        assert_says("f,value,result", rows, "unknown", "invalid with `--map result=result`, but valid with");
+    }
 }
 
 #[test]

@@ -46,6 +46,11 @@ impl Row {
             _ => false,
         }
     }
+
+    /// Returns true if it is an update that has ended with an HTTP code of success, such as 201.
+    fn has_code_of_update(&self) -> bool {
+        !self.may_answer_in_value() && self.result.is_number() && is_status(&self.result) && self.result != self.value
+    }
 }
 
 /// What one column has in some rows.
@@ -62,48 +67,10 @@ impl Cells {
         self.varies |= self.first.get_or_insert_with(|| cell.clone()) != cell;
         self.has_written = self.has_written || any_part(cell, &mut |part| written.contains(part));
     }
-}
 
-/// What the column `result` has of the statuses of calls.
-#[derive(Default)]
-struct Statuses {
-    /// True if an update has ended with a code of success, such as 201.
-    has_code_of_update: bool,
-    /// True if a read has ended with another code of HTTP, such as 404.
-    has_other_code: bool,
-    has_other_cell: bool,
-    /// True if such a cell is that of a read.
-    has_other_cell_of_read: bool,
-    /// True if a read has a number or a Boolean there.
-    has_data_of_read: bool,
-    /// True if a read has anything in `value`.
-    has_value_of_read: bool,
-}
-
-impl Statuses {
-    fn push(&mut self, row: &Row) {
-        let is_read = row.may_answer_in_value();
-        self.has_value_of_read |= is_read && !row.value.is_null();
-        self.has_data_of_read |= is_read && (row.result.is_boolean() || row.result.is_number());
-
-        if is_status(&row.result) {
-            self.has_code_of_update |= !is_read && row.result.is_number() && row.result != row.value;
-        } else if is_read && matches!(row.result.as_u64(), Some(100..=599)) {
-            self.has_other_code = true;
-        } else {
-            self.has_other_cell = true;
-            self.has_other_cell_of_read |= is_read;
-        }
-    }
-
-    /// Returns true if the column has nothing else. 404 is a status only where updates have codes, too.
-    fn fill_column(&self) -> bool {
-        !self.has_other_cell && (!self.has_other_code || self.has_code_of_update)
-    }
-
-    /// Returns true if `false` or 200 may also be what reads have found, since they have nothing else.
-    fn may_be_answers(&self) -> bool {
-        self.has_data_of_read && !self.has_value_of_read && !self.has_code_of_update
+    /// Returns true if there are cells, and none has a value.
+    fn are_empty(&self) -> bool {
+        !self.varies && self.first == Some(Value::Null)
     }
 }
 
@@ -166,7 +133,6 @@ impl OperationLog {
         let mut results = Cells::default();
         let mut all_results = Cells::default();
 
-        let mut statuses = Statuses::default();
         let mut has_conflict = false;
         let mut has_like_types = false;
         let mut is_remark_on_writes = false;
@@ -178,7 +144,6 @@ impl OperationLog {
             }
 
             all_results.push(&row.result, &written);
-            statuses.push(&row);
             if row.may_answer_in_value() {
                 values.push(&row.value, &written);
                 results.push(&row.result, &written);
@@ -189,15 +154,17 @@ impl OperationLog {
             }
         }
 
-        let has_only_statuses = statuses.fill_column();
-        if has_only_statuses && !results.has_written && all_results.varies && statuses.may_be_answers() {
-            return AnswerColumn::Either;
+        let has_only_statuses = self.has_only_statuses();
+        if has_only_statuses && !results.has_written {
+            // If reads have nothing else, `false` or 200 may also be what they have found.
+            let are_words = results.first.as_ref().is_some_and(Value::is_string);
+            let may_be_answers = values.are_empty() && all_results.varies && !are_words;
+            return if may_be_answers { AnswerColumn::Either } else { AnswerColumn::Value };
         }
 
-        // A column with nothing but statuses, or with one cell for reads and writes alike, tells nothing of the data.
-        let is_empty = all_results.first == Some(Value::Null);
-        let is_uniform = !all_results.varies && (is_remark_on_writes || has_only_statuses || is_empty);
-        if has_only_statuses && !results.has_written || has_conflict && is_uniform {
+        // A column with the same cell for reads and writes alike tells nothing of the data.
+        let is_uniform = !all_results.varies && (is_remark_on_writes || has_only_statuses || all_results.are_empty());
+        if has_conflict && is_uniform {
             return AnswerColumn::Value;
         }
         if !has_conflict {
@@ -208,12 +175,20 @@ impl OperationLog {
         let is_placeholder = !values.varies && results.varies;
         match (values.has_written, results.has_written) {
             (false, true) => AnswerColumn::Result,
-            (true, false) if is_remark_on_writes || !has_like_types || !statuses.has_other_cell_of_read => {
-                AnswerColumn::Value
-            }
+            (true, false) if is_remark_on_writes || !has_like_types => AnswerColumn::Value,
             (true, true) | (false, false) if is_placeholder => AnswerColumn::Result,
             _ => AnswerColumn::Either,
         }
+    }
+
+    /// Returns true if each `result` is the status of its call. A number such as 404 is one only if updates have codes, too.
+    fn has_only_statuses(&self) -> bool {
+        if self.successes().all(|row| is_status(&row.result)) {
+            return true;
+        }
+
+        self.successes().all(|row| is_status(&row.result) || (row.may_answer_in_value() && is_http_code(&row.result)))
+            && self.successes().any(|row| row.has_code_of_update())
     }
 
     /// Returns the operations that have succeeded, but for the updates whose `result` only says whether they have.
@@ -283,6 +258,10 @@ fn is_status(cell: &Value) -> bool {
         }
         _ => false,
     }
+}
+
+fn is_http_code(cell: &Value) -> bool {
+    matches!(cell.as_u64(), Some(100..=599))
 }
 
 pub(super) fn is_pair(value: &Value) -> bool {
