@@ -25,7 +25,9 @@ pub use last_reads::Objects;
 use last_reads::WithLastReads;
 pub(crate) use model::Searched;
 pub use model::{Call, Model};
-use without_last::{Shared, UntilServed};
+#[doc(hidden)]
+pub use without_last::Refusals;
+use without_last::{Patience, Shared, UntilRefused, UntilServed};
 
 /// The operations of a workload, and the checks of their history.
 pub struct Plan {
@@ -48,8 +50,8 @@ impl Plan {
     /// Sets what each worker does after the last fault has healed. It repeats each operation until that succeeds, and
     /// the system has recovered if all workers finish within `--recovery`.
     ///
-    /// Without it, each worker goes on with the main operations until each that has ever succeeded is answered again, or
-    /// until it has had 100 successes without a timeout.
+    /// Without it, each worker goes on with the main operations until each that has ever succeeded is answered again. After
+    /// 100 successes, it no longer waits for one that it has not drawn.
     #[must_use]
     pub fn finally(self, last: Gen) -> Plan {
         Plan { last: Some(last), ..self }
@@ -82,19 +84,21 @@ impl Plan {
 
     /// Makes the generators of one run, whose choices follow from its seed.
     #[must_use]
-    pub fn build(mut self, setup: &Setup<'_>) -> Behaviour {
+    pub fn build(self, setup: &Setup<'_>) -> Behaviour {
+        self.build_with(setup, None)
+    }
+
+    /// Does the same for clients that may keep a record of the calls that the application refuses.
+    pub(crate) fn build_with(mut self, setup: &Setup<'_>, refusals: Option<Refusals>) -> Behaviour {
         let mut scope = Scope::of_run(setup.options);
         let main = NotingKeys::new(self.main.start(&mut scope), &scope).boxed();
         let main = Shared::new(main);
 
-        let mut of_last_phase = Vec::new();
+        let has_last_phase = self.last.is_some();
+        let patience = Patience::new(setup.options.recovery());
         let mut liveness = match self.last {
             Some(last) => last.until_ok().each_worker().start(&mut scope),
-            None => {
-                let until_served = UntilServed::new(main.clone(), setup.options.recovery());
-                of_last_phase.push(until_served.check());
-                until_served.patient(RETRY_PAUSE).boxed()
-            }
+            None => UntilServed::new(main.clone(), patience.clone(), refusals.clone()).patient(RETRY_PAUSE).boxed(),
         };
 
         if self.objects.is_some() {
@@ -105,9 +109,14 @@ impl Plan {
         }
 
         let liveness = LastPhase::new(liveness, setup.options.recovery());
-        of_last_phase.push(liveness.check());
+        let of_last_phase = [patience.check(), liveness.check()];
+        let liveness = match refusals {
+            Some(refusals) if !has_last_phase => UntilRefused::new(liveness.boxed(), patience, refusals).boxed(),
+            _ => liveness.boxed(),
+        };
+
         let main = setup.options.timed(main.boxed());
-        let mut behaviour = Behaviour { main, liveness: liveness.boxed(), checks: self.checks };
+        let mut behaviour = Behaviour { main, liveness, checks: self.checks };
 
         // Nothing says that the reads of a user's system are recent.
         if let Some(objects) = self.objects {

@@ -5,8 +5,8 @@ use grudge_checkers::history::{Event, History, Kind, Process};
 
 use super::*;
 use crate::check::check_all;
-use crate::generator::Worker;
 use crate::generator::simulate::simulate;
+use crate::generator::{Generator, Next, Worker};
 use crate::operation::{Invocation, Outcome};
 use crate::workload::Options;
 
@@ -141,9 +141,10 @@ fn doubt_about_writes(main: &Gen, answered_again: u32) -> Option<String> {
     let main = Shared::new(main.start(&mut scope(1)));
     simulate(&mut main.clone().limit(100), WORKERS, &mut system);
 
-    let mut last = UntilServed::new(main, Duration::from_secs(10));
+    let patience = Patience::new(Duration::from_secs(10));
+    let mut last = UntilServed::new(main, patience.clone(), None);
     let history = simulate(&mut last, WORKERS, &mut system);
-    check_all(vec![last.check()], &history).first().and_then(|check| check.verdict.reason().map(str::to_owned))
+    check_all(vec![patience.check()], &history).first().and_then(|check| check.verdict.reason().map(str::to_owned))
 }
 
 #[test]
@@ -158,12 +159,13 @@ fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_ou
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
     for broken in (0..WORKERS).map(Worker) {
-        let mut last = UntilServed::new(main.clone(), Duration::from_secs(10));
+        let patience = Patience::new(Duration::from_secs(10));
+        let mut last = UntilServed::new(main.clone(), patience.clone(), None);
         let history = simulate(&mut last, WORKERS, |_, worker, operation| {
             let hangs = worker == broken && operation.f == "write";
             (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
         });
-        assert_eq!(check_all(vec![last.check()], &history).len(), 1, "{broken:?}");
+        assert_eq!(check_all(vec![patience.check()], &history).len(), 1, "{broken:?}");
     }
 }
 
@@ -172,10 +174,55 @@ fn without_a_last_phase_a_worker_that_is_served_does_not_wait_for_an_operation_t
     let main = Shared::new(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)));
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
-    let history = simulate(&mut UntilServed::new(main, Duration::from_secs(100)), WORKERS, |_, _, operation| {
+    let mut last = UntilServed::new(main, Patience::new(Duration::from_secs(100)), None);
+    let history = simulate(&mut last, WORKERS, |_, _, operation| {
         (Duration::from_millis(50), if operation.f == "buy" { Outcome::fail("sold-out") } else { Outcome::ok(0, None) })
     });
     assert!(successes(&history, "read").len() < 5 * WORKERS);
+}
+
+/// Gives its operations in turn, and then always the same answer.
+struct EndingWith {
+    operations: std::slice::Iter<'static, &'static str>,
+    end: fn() -> Next<Invocation>,
+}
+
+impl Generator<Invocation> for EndingWith {
+    fn next(&mut self, _: Duration, _: Worker) -> Next<Invocation> {
+        self.operations.next().map_or_else(self.end, |name| Next::Op(Invocation::new(name)))
+    }
+
+    fn update(&mut self, _: Duration, _: Option<Worker>, _: &Event) {}
+}
+
+/// Returns the doubt about one worker whose first `get` succeeds in the main phase. Each later one has that outcome.
+fn doubt_about_gets(main: EndingWith, outcome: &Outcome) -> String {
+    let main = Shared::new(main.boxed());
+    simulate(&mut main.clone().limit(1), 1, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
+
+    let patience = Patience::new(Duration::from_secs(10));
+    let mut last = UntilServed::new(main, patience.clone(), Some(Refusals::default()));
+    let history = simulate(&mut last, 1, |_, _, operation| {
+        (Duration::from_millis(50), if operation.f == "get" { outcome.clone() } else { Outcome::ok(0, None) })
+    });
+    check_all(vec![patience.check()], &history).iter().filter_map(|check| check.verdict.reason()).collect()
+}
+
+#[test]
+fn without_a_last_phase_a_call_without_an_answer_is_a_doubt_however_its_worker_ends() {
+    for end in [|| Next::Done, || Next::Wait, || Next::At(Duration::from_secs(60))] {
+        for outcome in [Outcome::info("timeout"), Outcome::fail("timeout")] {
+            let doubt = doubt_about_gets(EndingWith { operations: ["get", "put", "get"].iter(), end }, &outcome);
+            assert!(doubt.starts_with("`get` used to succeed"), "{:?}, {outcome:?}: {doubt}", end());
+        }
+    }
+}
+
+#[test]
+fn without_a_last_phase_operations_that_run_out_before_a_success_are_a_doubt() {
+    let main = EndingWith { operations: ["get", "get"].iter(), end: || Next::Done };
+    let doubt = doubt_about_gets(main, &Outcome::fail("connection-refused"));
+    assert!(doubt.contains("ran out of operations"), "{doubt}");
 }
 
 #[test]

@@ -6,7 +6,6 @@
 mod checks;
 mod description;
 mod generators;
-mod refusals;
 pub mod step;
 
 use std::sync::{Arc, OnceLock};
@@ -18,9 +17,9 @@ use serde_json::Value;
 use crate::check::{Check, FailedAssertion};
 use crate::operation::Declarations;
 use crate::plan::Plan;
+pub use crate::plan::Refusals;
 use crate::workload::{Behaviour, Setup};
 use description::PlanDescription;
-pub use refusals::Refusals;
 
 /// The name of the workload. It is in no list, since it has no operations and no checks without its program.
 pub const NAME: &str = "plan";
@@ -76,7 +75,6 @@ pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Plan
     let refusals = planner.refusals().clone();
     let session = Arc::new(Session { planner, failure: OnceLock::new(), violation: OnceLock::new() });
 
-    let has_last_phase = last.is_some();
     let mut plan = Plan::new(main.build(&session));
     if let Some(last) = last {
         plan = plan.finally(last.build(&session));
@@ -91,15 +89,12 @@ pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Plan
         plan = plan.check(check.build(number, &session)?);
     }
 
-    let mut behaviour = plan.build(setup);
+    let mut behaviour = plan.build_with(setup, Some(refusals));
     let of_scripts = Arc::clone(&session);
     behaviour.checks.insert(0, Check::optional("workload", move |_| session.failure.get().map(Diagnosis::unknown)));
     behaviour.checks.push(Check::optional(FailedAssertion::CHECK, move |_| {
         of_scripts.violation.get().map(|assertion| assertion.diagnosis("a script", Vec::new()))
     }));
 
-    if !has_last_phase {
-        behaviour = refusals::tolerate(behaviour, refusals, setup.options.recovery());
-    }
     Ok(PlannedWorkload { behaviour, declarations })
 }

@@ -1,0 +1,152 @@
+//! Gives workers the main operations until their nodes serve them again.
+//!
+//! Each of them needs one success. But a system may serve reads while its writes hang for good. So a worker also waits
+//! for each other operation that has ever succeeded in the run, as long as there is a chance that it is drawn again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use grudge_checkers::history::{Event, Kind};
+
+use super::{OpenQuestion, Patience, Refusals};
+use crate::generator::{Boxed, Generator, Next, Worker};
+use crate::operation::Invocation;
+
+/// After so many successes, a worker stops waiting for an operation that it has not drawn. That may belong to an earlier
+/// phase of the plan.
+const ENOUGH_SUCCESSES: u32 = 100;
+
+/// The main operations, which two phases use in turn.
+#[derive(Clone)]
+pub(in crate::plan) struct Shared(Arc<Mutex<Main>>);
+
+struct Main {
+    generator: Boxed<Invocation>,
+    /// The operations that have ever succeeded.
+    served: BTreeSet<String>,
+}
+
+impl Shared {
+    pub(in crate::plan) fn new(generator: Boxed<Invocation>) -> Shared {
+        Shared(Arc::new(Mutex::new(Main { generator, served: BTreeSet::new() })))
+    }
+
+    fn main(&self) -> MutexGuard<'_, Main> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Generator<Invocation> for Shared {
+    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        self.main().generator.next(now, worker)
+    }
+
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        let mut main = self.main();
+        if worker.is_some() && event.kind == Kind::Ok && !main.served.contains(&event.f) {
+            main.served.insert(event.f.clone());
+        }
+        main.generator.update(now, worker, event);
+    }
+}
+
+/// Ends for each worker once its node serves it again.
+pub(in crate::plan) struct UntilServed {
+    inner: Shared,
+    patience: Patience,
+    /// None if the clients keep no such record. Each `fail` then counts as a refusal.
+    refusals: Option<Refusals>,
+    /// The workers that have made a call in this phase.
+    workers: BTreeMap<Worker, Service>,
+}
+
+/// What one worker has got in this phase.
+#[derive(Default)]
+struct Service {
+    /// The operations that have succeeded, or were refused once another had. A shop that is sold out is right to do that.
+    answered: BTreeSet<String>,
+    /// The operations that used to succeed, and whose last call got no answer.
+    unanswered: BTreeSet<String>,
+    successes: u32,
+}
+
+impl Service {
+    fn has_succeeded(&self) -> bool {
+        self.successes > 0
+    }
+
+    fn open_question(&self) -> Option<OpenQuestion> {
+        if !self.has_succeeded() {
+            return Some(OpenQuestion::OutOfOperations);
+        }
+        Some(OpenQuestion::Unanswered { operation: self.unanswered.first()?.clone() })
+    }
+}
+
+impl UntilServed {
+    pub(in crate::plan) fn new(inner: Shared, patience: Patience, refusals: Option<Refusals>) -> UntilServed {
+        UntilServed { inner, patience, refusals, workers: BTreeMap::new() }
+    }
+
+    /// Returns true if a worker has nothing left to find out.
+    fn has_seen_all(&self, service: &Service) -> bool {
+        let has_drawn_all = service.answered.is_superset(&self.inner.main().served);
+        service.unanswered.is_empty() && (has_drawn_all || service.successes >= ENOUGH_SUCCESSES)
+    }
+
+    fn next_step(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        let end = self.patience.end(now);
+
+        // A worker without a success goes on, so that the runner finds out whether its node is slow or dead.
+        let service = self.workers.get(&worker).filter(|service| service.has_succeeded());
+        if service.is_some_and(|service| now >= end || self.has_seen_all(service)) {
+            return Next::Done;
+        }
+
+        match self.inner.next(now, worker) {
+            // A worker must not wait for the end of a phase that the finished ones will never reach.
+            Next::Wait if self.workers.values().any(Service::has_succeeded) => Next::Done,
+            // Nor does one that is served wait for an operation that is due only after its time.
+            Next::At(time) if time >= end && service.is_some() => Next::Done,
+            next => next,
+        }
+    }
+}
+
+impl Generator<Invocation> for UntilServed {
+    fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
+        let next = self.next_step(now, worker);
+
+        // For whatever reason a worker ends, what it has not found out is reported.
+        if matches!(next, Next::Done)
+            && let Some(question) = self.workers.get(&worker).and_then(Service::open_question)
+        {
+            self.patience.give_up(question);
+        }
+        next
+    }
+
+    fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
+        self.inner.update(now, worker, event);
+
+        let Some(worker) = worker else { return };
+        let service = self.workers.entry(worker).or_default();
+        let is_refusal = event.kind == Kind::Fail && self.refusals.as_ref().is_none_or(|refusals| refusals.has(worker));
+
+        if event.kind == Kind::Ok || is_refusal {
+            service.successes += u32::from(event.kind == Kind::Ok);
+            service.unanswered.remove(&event.f);
+            if service.has_succeeded() {
+                service.answered.insert(event.f.clone());
+            }
+            return;
+        }
+
+        // A read that times out is a `fail`. But so is every call until the node is up again.
+        let has_no_answer = event.kind == Kind::Info || (event.kind == Kind::Fail && service.has_succeeded());
+        if has_no_answer && self.inner.main().served.contains(&event.f) {
+            service.unanswered.insert(event.f.clone());
+        }
+    }
+}
