@@ -42,7 +42,7 @@ impl CrashReason<'_> {
 }
 
 impl<'r> From<&'r FailedNode> for CrashReason<'r> {
-    fn from(FailedNode { node, status, logged }: &'r FailedNode) -> CrashReason<'r> {
+    fn from(FailedNode { node, status, logged, .. }: &'r FailedNode) -> CrashReason<'r> {
         CrashReason { node, status: status.as_deref().unwrap_or_default(), logged: logged.as_deref() }
     }
 }

@@ -112,6 +112,9 @@ pub struct FailedNode {
     /// The line in which it has said why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logged: Option<String>,
+    /// The end of its log at the time of its crash.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_lines: Vec<String>,
 }
 
 /// The result of one check, as `results.json` holds it.

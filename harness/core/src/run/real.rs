@@ -217,7 +217,7 @@ fn hide_secrets(judgement: &mut CheckRecord, mask: &SecretMask) {
     };
     let further = judgement.further.iter_mut().flatten().map(|violation| &mut violation.witness.reason);
     let warnings = judgement.warnings.iter_mut().map(|warning| &mut warning.sentence);
-    let logged = judgement.failed_node.iter_mut().flat_map(|node| &mut node.logged);
+    let logged = judgement.failed_node.iter_mut().flat_map(|node| node.logged.iter_mut().chain(&mut node.last_lines));
 
     let others = further.chain(&mut judgement.notes).chain(&mut judgement.detail).chain(warnings).chain(logged);
     for text in reason.into_iter().chain(others) {

@@ -26,7 +26,7 @@ pub(super) fn blocks(run: &FailedRun<'_>) -> Vec<String> {
     let crashed = run.results.any_crash();
     let mut of_crash = Vec::new();
     if let Some(crash) = crashed.or_else(|| fatal_line(run)) {
-        let lines = around_last_words(run, crash).unwrap_or_else(|| quoted_lines(run));
+        let lines = around_last_words(run, crash).unwrap_or_else(|| last_lines(run));
         if !lines.is_empty() {
             of_crash = vec![format!("The log of {} at its failure:", prose(crash.node)), block(run, &lines)];
         }
@@ -83,8 +83,8 @@ fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<
     // A line of JSON has its stack trace inside.
     let stack = JsonLine::parse(lines[at]).and_then(|line| line.stack).unwrap_or_default();
 
-    // The reason quotes the last line of the process that has crashed. What follows is from a restart.
-    let last = quoted_lines(run).into_iter().rfind(|line| !line.trim().is_empty()).filter(|_| !crash.status.is_empty());
+    // What follows the last line of the process that has crashed is from a restart.
+    let last = last_lines(run).into_iter().rfind(|line| !line.trim().is_empty()).filter(|_| !crash.status.is_empty());
     let is_last =
         |line: &&str| last.as_ref().is_some_and(|last| shown_line(line).starts_with(last.trim_end_matches('…')));
     let end = lines[at..].iter().take(MAX_TRACE_LINES).position(is_last).map_or(lines.len(), |last| at + last + 1);
@@ -93,9 +93,14 @@ fn around_last_words(run: &FailedRun<'_>, crash: CrashReason<'_>) -> Option<Vec<
     Some(before.chain(after.map(shown_line)).collect())
 }
 
-/// Returns the lines that the reason of the first crash quotes.
-fn quoted_lines(run: &FailedRun<'_>) -> Vec<String> {
+/// Returns the end of the log at the time of the first crash.
+fn last_lines(run: &FailedRun<'_>) -> Vec<String> {
     let record = run.results.judgements.iter().find(|record| CheckId::Processes.made(record));
+    if let Some(failed) = record.and_then(|record| record.failed_node.as_ref()) {
+        return failed.last_lines.iter().map(|line| shown_line(line)).collect();
+    }
+
+    // Runs of earlier releases have them only below their sentence.
     let reason = record.and_then(|record| record.verdict.reason()).unwrap_or_default();
     reason.lines().skip(1).map_while(|line| line.strip_prefix("    ")).map(shown_line).collect()
 }

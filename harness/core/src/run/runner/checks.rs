@@ -181,7 +181,8 @@ fn is_unexplained(crash: &Crash) -> bool {
 
 fn failed_node(crash: &Crash) -> Box<FailedNode> {
     let logged = crash.last_words.as_ref().map(ToString::to_string);
-    Box::new(FailedNode { node: crash.node.clone(), status: Some(crash.status.clone()), logged })
+    let last_lines = crash.log.iter().map(|line| readable(line).into_owned()).collect();
+    Box::new(FailedNode { node: crash.node.clone(), status: Some(crash.status.clone()), logged, last_lines })
 }
 
 /// Tells the first crash from others: by the line in which its node has said why, or else by its exit code.

@@ -171,7 +171,12 @@ impl LogSearch {
         let reason = format!("{logged}\n  nodes/{node}/log has the rest; `harmless-lines` of the system can excuse it");
         let violation = CheckOutcome::Violation { anomaly: "fatal log line".to_owned(), reason };
         let moment = time.map(|time| time.as_secs_f64());
-        let failed_node = Some(Box::new(FailedNode { node: node.clone(), status: None, logged: Some(words) }));
+        let failed_node = Some(Box::new(FailedNode {
+            node: node.clone(),
+            status: None,
+            logged: Some(words),
+            last_lines: Vec::new(),
+        }));
         Some(CheckRecord { moment, failed_node, ..violation.record_with(CheckId::Logs, log_signature::of(text)) })
     }
 
