@@ -28,7 +28,7 @@ use grudge_workloads::operation::UNSUPPORTED;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
 
-use self::slowness::Slowness;
+use self::slowness::{Slowness, TrialSummary};
 use super::next_step::suggest;
 use crate::lab::{Lab, Trial};
 use crate::run::programs;
@@ -199,28 +199,19 @@ fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual.clone() };
 
     let mut lab = Lab::clusters(1, store);
-    let mut run = |test: TestSpec| -> Result<Tried, Failure> {
+    let mut allowed: Option<Slowness> = None;
+
+    loop {
+        let test = allowed.map_or_else(|| trial.clone(), |slowness| slowness.allow(trial.clone(), &usual));
         let run = run_until_key_is_missed(&mut lab, test)?.keep(store)?;
-        let slowness = Slowness::of(&run.results, &run.folder)?;
-        Ok(Tried { results: run.results, slowness })
-    };
+        let seen = Slowness::of(&run.results, &run.folder)?;
 
-    let first = run(trial.clone())?;
-    let Some(slowness) = first.slowness else { return Ok(first) };
-
-    let second = run(slowness.allow(trial.clone(), &usual))?;
-    if second.slowness != Some(Slowness::Calls) {
-        return Ok(Tried { slowness: Some(slowness), ..second });
+        let summary = TrialSummary { allowed, seen, has_successes: run.results.total().ok > 0, nodes: trial.nodes };
+        allowed = summary.next_allowance();
+        if allowed.is_none() {
+            return Ok(Tried { results: run.results, slowness: summary.advice() });
+        }
     }
-
-    // A server that answers some calls may only be unable to do several at once.
-    if slowness != Slowness::Calls || second.results.total().ok == 0 {
-        return Ok(Tried { slowness: None, ..second });
-    }
-
-    let queue = Slowness::Queue { nodes: trial.nodes };
-    let third = run(queue.allow(trial, &usual))?;
-    Ok(Tried { slowness: Some(queue).filter(|_| third.slowness != Some(Slowness::Calls)), ..third })
 }
 
 /// Runs a trial, and others with the next seeds for as long as each key happens to be written before it is read. That

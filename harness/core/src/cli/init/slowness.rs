@@ -22,7 +22,7 @@ const LONG_TEST: SignedDuration = SignedDuration::from_mins(5);
 /// Operations a second.
 const LOW_RATE: f64 = 20.0;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Slowness {
     /// Calls time out.
     Calls,
@@ -110,5 +110,68 @@ impl Slowness {
             Slowness::Backlog => format!("--rate {LOW_RATE}"),
             Slowness::Refusals => String::new(),
         }
+    }
+}
+
+/// What a trial has shown of the speed of a system.
+#[derive(Clone, Copy)]
+pub(super) struct TrialSummary {
+    /// What the trial has allowed for.
+    pub(super) allowed: Option<Slowness>,
+    /// What may explain the trouble that it has had all the same.
+    pub(super) seen: Option<Slowness>,
+    pub(super) has_successes: bool,
+    pub(super) nodes: usize,
+}
+
+impl TrialSummary {
+    /// Returns what the next trial allows for, unless this was the last.
+    pub(super) fn next_allowance(self) -> Option<Slowness> {
+        match (self.allowed, self.seen) {
+            (None, seen) => seen,
+            // A server that answers some calls may only be unable to do several at once.
+            (Some(Slowness::Calls), Some(Slowness::Calls)) if self.has_successes => {
+                Some(Slowness::Queue { nodes: self.nodes })
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns what tests should allow for. Nothing is advised if calls have timed out in spite of it.
+    pub(super) fn advice(self) -> Option<Slowness> {
+        if self.seen == Some(Slowness::Calls) { None } else { self.allowed }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CALLS: Option<Slowness> = Some(Slowness::Calls);
+    const QUEUE: Option<Slowness> = Some(Slowness::Queue { nodes: 3 });
+    const BACKLOG: Option<Slowness> = Some(Slowness::Backlog);
+
+    fn trial(allowed: Option<Slowness>, seen: Option<Slowness>) -> TrialSummary {
+        TrialSummary { allowed, seen, has_successes: true, nodes: 3 }
+    }
+
+    #[test]
+    fn calls_that_time_out_get_a_long_timeout_and_then_fewer_workers() {
+        assert_eq!([None, CALLS, QUEUE].map(|allowed| trial(allowed, CALLS).next_allowance()), [CALLS, QUEUE, None]);
+    }
+
+    #[test]
+    fn a_server_that_answers_nothing_is_not_tried_with_fewer_workers() {
+        assert_eq!(TrialSummary { has_successes: false, ..trial(CALLS, CALLS) }.next_allowance(), None);
+    }
+
+    #[test]
+    fn a_backlog_gets_one_more_trial() {
+        assert_eq!([None, BACKLOG].map(|allowed| trial(allowed, BACKLOG).next_allowance()), [BACKLOG, None]);
+    }
+
+    #[test]
+    fn only_what_has_ended_the_timeouts_is_advised() {
+        assert_eq!([None, CALLS].map(|seen| trial(QUEUE, seen).advice()), [QUEUE, None]);
     }
 }
