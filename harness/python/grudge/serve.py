@@ -125,7 +125,8 @@ def word_for(error: BaseException) -> str:
 
 def error_fields(error: Exception) -> Message:
     """Returns the fields of an answer that describe an error, with its kind if the type of its cause tells that."""
-    cause = first_of(error).__cause__ or first_of(error)
+    first = first_of(error)
+    cause = first.__cause__ or first
     if isinstance(cause, TimeoutError):
         return {"error": word_for(error), "error-kind": "timeout"}
     if isinstance(cause, ConnectionRefusedError):

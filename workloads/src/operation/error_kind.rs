@@ -85,6 +85,16 @@ impl<'a> FailureSigns<'a> {
         let usual_timeout = timeout;
         FailureSigns { error, declared: None, has_connected: true, has_answer: false, lasted, timeout, usual_timeout }
     }
+
+    /// Returns true if its client has stopped waiting, or was itself stuck until its time was over.
+    #[must_use]
+    pub fn was_given_up(self) -> bool {
+        self.has_used_its_time() || ErrorKind::of(self) == ErrorKind::Timeout
+    }
+
+    fn has_used_its_time(self) -> bool {
+        self.lasted >= self.timeout.mul_f64(GIVEN_UP_SHARE)
+    }
 }
 
 impl ErrorKind {
@@ -92,12 +102,11 @@ impl ErrorKind {
     #[must_use]
     pub fn of(signs: FailureSigns<'_>) -> ErrorKind {
         let has_waited = signs.lasted >= signs.usual_timeout.mul_f64(MIN_WAITING_SHARE);
-        let has_used_its_time = signs.lasted >= signs.timeout.mul_f64(GIVEN_UP_SHARE);
 
         match signs.declared.or_else(|| ErrorKind::of_reserved_word(signs.error)) {
             Some(ErrorKind::Timeout) if !has_waited => ErrorKind::Refused,
             Some(kind) => kind,
-            None if has_used_its_time => ErrorKind::Timeout,
+            None if signs.has_used_its_time() => ErrorKind::Timeout,
             None if signs.has_answer => ErrorKind::Refused,
             // A library may have a shorter timeout of its own.
             None if has_waited && speaks_of_timeout(signs.error) => ErrorKind::Timeout,

@@ -5,7 +5,8 @@ use super::error_kind::speaks_of_timeout;
 /// Returns true if the words of an error say that a client or a proxy has stopped waiting.
 #[must_use]
 pub fn is_timeout(error: &str) -> bool {
-    speaks_of_timeout(error) || error.contains("http-408") || error.contains("http-504")
+    let error = error.to_lowercase();
+    speaks_of_timeout(&error) || error.contains("http-408") || error.contains("http-504")
 }
 
 /// The names of the operations that built-in workloads declare as local.
@@ -22,3 +23,13 @@ pub const LOCAL_OPERATIONS: &[&str] = &[
     "watch-cancel",
     "watch-progress",
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_recognized_in_capitals() {
+        assert_eq!(["HTTP-408", "Http-504", "Timed Out", "HTTP-500"].map(is_timeout), [true, true, true, false]);
+    }
+}

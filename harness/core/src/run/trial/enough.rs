@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use grudge_checkers::history::{Event, Kind};
 use grudge_workloads::generator::{Boxed, Generator, Next, Overtime, Worker};
-use grudge_workloads::operation::Invocation;
+use grudge_workloads::operation::{FailureSigns, Invocation};
 
 use super::TIMEOUT;
 
@@ -52,7 +52,9 @@ impl UntilEnough {
         }
 
         // Whoever tries a client that hangs should not have to wait for it again and again.
-        let has_hung = completion.kind != Kind::Ok && lasted >= TIMEOUT / 2;
+        let signs = FailureSigns::of_call(completion.error.as_deref().unwrap_or_default(), lasted, TIMEOUT);
+        let has_hung = completion.kind != Kind::Ok && signs.was_given_up();
+
         let wanted = if self.tried == self.succeeded { MIN_OPERATIONS } else { MAX_OPERATIONS };
         has_hung || self.completed >= wanted
     }

@@ -83,15 +83,25 @@ mod tests {
 
     #[test]
     fn a_backlog_may_grow_for_a_moment() {
+        let lengths = [9, 8, 8, 7, 6, 7, 5];
         for form in ["NUMBER pending", "NUMBER jobs are still to do", "pending: NUMBER", "jobs still to do=NUMBER"] {
-            assert_eq!(progress(form, &[9, 8, 8, 7, 6, 7, 5], has_shrunk), [1, 3, 4, 6], "{form}");
+            assert_eq!(progress(form, &lengths, has_shrunk), [1, 3, 4, 6], "{form}");
+
+            let mut countdown = Countdown::default();
+            let backlogs = lengths.map(|length| countdown.shrunk_backlog(&form.replace("NUMBER", &length.to_string())));
+            assert_eq!(backlogs[6], Some(Backlog { from: 9, to: 5 }), "{form}");
         }
     }
 
     #[test]
     fn any_other_number_is_waited_for_but_is_no_backlog() {
-        for form in ["queue 1: NUMBER pending", "lag NUMBERms", "corrupt; token expires in: NUMBER", "retry: NUMBER s"]
-        {
+        for form in [
+            "queue 1: NUMBER pending",
+            "lag NUMBERms",
+            "corrupt; token expires in: NUMBER",
+            "409 corrupt; your token expires in NUMBER s",
+            "retry: NUMBER s",
+        ] {
             assert_eq!(progress(form, &[3, 2, 1], Countdown::has_falling_number), [1, 2], "{form}");
             assert_eq!(progress(form, &[3, 2, 1], has_shrunk), [0; 0], "{form}");
         }
