@@ -83,6 +83,19 @@ fn a_number_is_not_taken_for_a_status_by_its_size_alone() {
 }
 
 #[test]
+fn a_status_is_not_taken_for_an_answer_because_it_was_written() {
+    for (model, rows) in [
+        ("counter", &["add,200,201", "add,5,201", "read,205,200"][..]),
+        ("counter", &["add,200,", "read,0,200"]),
+        ("register", &["write,7,201", "write,200,201", "read,,200"]),
+        ("queue", &["dequeue,,404", "enqueue,200,", "dequeue,200,200"]),
+    ] {
+        let said = said("f,value,result", rows, Some(model), json!({}));
+        assert!(said.starts_with("unknown") && said.contains("`--without result`"), "{rows:?}: {said}");
+    }
+}
+
+#[test]
 fn a_column_that_may_have_keys_needs_a_choice() {
     for column in ["object", "item", "Path"] {
         let columns = format!("f,{column},value");

@@ -133,6 +133,7 @@ impl OperationLog {
         let mut results = Cells::default();
         let mut all_results = Cells::default();
 
+        let mut reads_have_codes = true;
         let mut has_conflict = false;
         let mut has_like_types = false;
         let mut is_remark_on_writes = false;
@@ -147,6 +148,7 @@ impl OperationLog {
             if row.may_answer_in_value() {
                 values.push(&row.value, &written);
                 results.push(&row.result, &written);
+                reads_have_codes &= is_http_code(&row.result);
                 has_conflict |= !is_call_of(&row.value, &row.result);
                 has_like_types |= row.result.is_null() || discriminant(&row.value) == discriminant(&row.result);
             } else if row.action.is_some_and(Action::takes_data) {
@@ -166,6 +168,11 @@ impl OperationLog {
         let is_uniform = !all_results.varies && (is_remark_on_writes || has_only_statuses || all_results.are_empty());
         if has_conflict && is_uniform {
             return AnswerColumn::Value;
+        }
+
+        // An update may write 200 by chance, so finding that number does not prove that the codes are answers.
+        if reads_have_codes && (has_only_statuses || has_like_types) {
+            return AnswerColumn::Either;
         }
         if !has_conflict {
             return AnswerColumn::Result;
