@@ -51,7 +51,7 @@ impl LastPhase {
                 "the workload's last operations did not fit into their time: shorten them, or raise --recovery"
             } else if has_faults && is_set(&facts.has_begun) && !is_set(&facts.has_operations) {
                 "the workload had no operation after the faults, so nothing shows that the system has recovered: give \
-                 its plan a `finally` with some"
+                 its plan a last phase with some (`last` in Python, `finally` in Rust)"
             } else {
                 return None;
             };

@@ -219,6 +219,36 @@ fn without_a_last_phase_a_call_without_an_answer_is_a_doubt_however_its_worker_e
 }
 
 #[test]
+fn without_a_last_phase_a_timeout_before_the_first_success_is_not_forgotten() {
+    let main = EndingWith { operations: ["get", "get", "put"].iter(), end: || Next::Done };
+    let doubt = doubt_about_gets(main, &Outcome::fail("timeout"));
+    assert!(doubt.starts_with("`get` used to succeed"), "{doubt}");
+}
+
+#[test]
+fn without_a_last_phase_a_worker_that_is_always_refused_still_tries_the_last_reads() {
+    let refusals = Refusals::default();
+    let patience = Patience::new(Duration::from_secs(10));
+    let mut scope = scope(1);
+
+    let served =
+        UntilServed::new(Shared::new(repeat("buy").start(&mut scope)), patience.clone(), Some(refusals.clone()));
+    let with_reads = WithLastReads::new(served.boxed(), scope.run, Options::default().shared_reads());
+    let mut last = UntilRefused::new(with_reads.boxed(), patience, refusals.clone());
+
+    let mut calls = Vec::new();
+    for now in (0..20).map(Duration::from_secs) {
+        let Next::Op(Invocation { f, .. }) = last.next(now, Worker(0)) else { break };
+        calls.push(f);
+
+        last.update(now, Some(Worker(0)), &Event { kind: Kind::Invoke, f: f.into(), ..Event::empty() });
+        refusals.note(Worker(0));
+        last.update(now, Some(Worker(0)), &Event { kind: Kind::Fail, f: f.into(), ..Event::empty() });
+    }
+    assert_eq!(calls[7..], ["buy", "read"]);
+}
+
+#[test]
 fn without_a_last_phase_operations_that_run_out_before_a_success_are_a_doubt() {
     let main = EndingWith { operations: ["get", "get"].iter(), end: || Next::Done };
     let doubt = doubt_about_gets(main, &Outcome::fail("connection-refused"));

@@ -1,9 +1,9 @@
-//! Ends the workers whose calls the application keeps refusing, be they main operations or last reads.
+//! The calls that an application refuses.
 //!
 //! A shop that is sold out refuses every order, and is right to. Only the test's author can tell that from a system that
 //! has not recovered, so nothing but refusals is no verdict.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,8 +24,10 @@ impl Refusals {
         self.workers().insert(worker);
     }
 
-    pub(super) fn has(&self, worker: Worker) -> bool {
-        self.workers().contains(&worker)
+    /// Returns the error of a worker's latest event, if that is a refusal.
+    pub(super) fn error_in(&self, worker: Worker, event: &Event) -> Option<String> {
+        let is_refusal = event.kind == Kind::Fail && self.workers().contains(&worker);
+        is_refusal.then(|| event.error.clone().unwrap_or_default())
     }
 
     fn workers(&self) -> MutexGuard<'_, BTreeSet<Worker>> {
@@ -33,52 +35,42 @@ impl Refusals {
     }
 }
 
+/// Ends a worker whose last reads are refused, too. It gets to try them even if its main operations took all the time.
 pub(in crate::plan) struct UntilRefused {
     inner: Boxed<Invocation>,
     patience: Patience,
     refusals: Refusals,
-    /// The error of each worker whose last operation was refused.
-    refused: BTreeMap<Worker, String>,
+    /// The workers whose latest call began after the time to give up.
+    late: BTreeSet<Worker>,
+    ended: BTreeSet<Worker>,
 }
 
 impl UntilRefused {
     pub(in crate::plan) fn new(inner: Boxed<Invocation>, patience: Patience, refusals: Refusals) -> UntilRefused {
-        UntilRefused { inner, patience, refusals, refused: BTreeMap::new() }
+        UntilRefused { inner, patience, refusals, late: BTreeSet::new(), ended: BTreeSet::new() }
     }
 }
 
 impl Generator<Invocation> for UntilRefused {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
-        if now >= self.patience.end(now)
-            && let Some(error) = self.refused.get(&worker)
-        {
-            self.patience.give_up(OpenQuestion::Refused { error: error.clone() });
-            return Next::Done;
-        }
-
-        let next = self.inner.next(now, worker);
-        match next {
-            // The note may be left from the main phase.
-            Next::Op(_) => {
-                self.refusals.workers().remove(&worker);
-            }
-            // A worker that has finished in time has nothing to give up.
-            Next::Done => {
-                self.refused.remove(&worker);
-            }
-            Next::At(_) | Next::Wait => {}
-        }
-        next
+        if self.ended.contains(&worker) { Next::Done } else { self.inner.next(now, worker) }
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         self.inner.update(now, worker, event);
-
         let Some(worker) = worker else { return };
-        if event.kind == Kind::Fail && self.refusals.has(worker) {
-            self.refused.insert(worker, event.error.clone().unwrap_or_default());
-        } else {
-            self.refused.remove(&worker);
+
+        if event.kind == Kind::Invoke {
+            // The note is that of an earlier call.
+            self.refusals.workers().remove(&worker);
+            if now >= self.patience.end(now) {
+                self.late.insert(worker);
+            }
+        } else if self.late.contains(&worker)
+            && let Some(error) = self.refusals.error_in(worker, event)
+        {
+            self.patience.give_up(OpenQuestion::Refused { error });
+            self.ended.insert(worker);
         }
     }
 }

@@ -69,6 +69,8 @@ struct Service {
     /// The operations that used to succeed, and whose last call got no answer.
     unanswered: BTreeSet<String>,
     successes: u32,
+    /// The error of its last call, if the application is known to have refused that.
+    refusal: Option<String>,
 }
 
 impl Service {
@@ -78,7 +80,9 @@ impl Service {
 
     fn open_question(&self) -> Option<OpenQuestion> {
         if !self.has_succeeded() {
-            return Some(OpenQuestion::OutOfOperations);
+            return Some(
+                self.refusal.clone().map_or(OpenQuestion::OutOfOperations, |error| OpenQuestion::Refused { error }),
+            );
         }
         Some(OpenQuestion::Unanswered { operation: self.unanswered.first()?.clone() })
     }
@@ -97,10 +101,15 @@ impl UntilServed {
 
     fn next_step(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
         let end = self.patience.end(now);
+        let service = self.workers.get(&worker);
+        let is_served = service.is_some_and(Service::has_succeeded);
+        let is_refused = service.is_some_and(|service| service.refusal.is_some());
 
-        // A worker without a success goes on, so that the runner finds out whether its node is slow or dead.
-        let service = self.workers.get(&worker).filter(|service| service.has_succeeded());
-        if service.is_some_and(|service| now >= end || self.has_seen_all(service)) {
+        // A worker that gets no answers goes on, so that the runner finds out whether its node is slow or dead.
+        if now >= end && (is_served || is_refused) {
+            return Next::Done;
+        }
+        if is_served && service.is_some_and(|service| self.has_seen_all(service)) {
             return Next::Done;
         }
 
@@ -108,7 +117,7 @@ impl UntilServed {
             // A worker must not wait for the end of a phase that the finished ones will never reach.
             Next::Wait if self.workers.values().any(Service::has_succeeded) => Next::Done,
             // Nor does one that is served wait for an operation that is due only after its time.
-            Next::At(time) if time >= end && service.is_some() => Next::Done,
+            Next::At(time) if time >= end && is_served => Next::Done,
             next => next,
         }
     }
@@ -132,7 +141,8 @@ impl Generator<Invocation> for UntilServed {
 
         let Some(worker) = worker else { return };
         let service = self.workers.entry(worker).or_default();
-        let is_refusal = event.kind == Kind::Fail && self.refusals.as_ref().is_none_or(|refusals| refusals.has(worker));
+        service.refusal = self.refusals.as_ref().and_then(|refusals| refusals.error_in(worker, event));
+        let is_refusal = service.refusal.is_some() || (event.kind == Kind::Fail && self.refusals.is_none());
 
         if event.kind == Kind::Ok || is_refusal {
             service.successes += u32::from(event.kind == Kind::Ok);
@@ -143,9 +153,8 @@ impl Generator<Invocation> for UntilServed {
             return;
         }
 
-        // A read that times out is a `fail`. But so is every call until the node is up again.
-        let has_no_answer = event.kind == Kind::Info || (event.kind == Kind::Fail && service.has_succeeded());
-        if has_no_answer && self.inner.main().served.contains(&event.f) {
+        // That includes a read that has timed out, which is a `fail`.
+        if event.kind != Kind::Invoke && self.inner.main().served.contains(&event.f) {
             service.unanswered.insert(event.f.clone());
         }
     }
