@@ -5,12 +5,14 @@
 
 use std::time::Instant;
 
+use grudge_checkers_core::profile::ObjectKind::{Containers, Counters, GrowingSets, Registers};
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::assumed::{Choice, Doubt};
+use grudge_checkers_history::log::{KeyQuestion, LogFile, LogReading, OperationLog};
+
 use crate::checker::Checker;
-use crate::gate::ObjectKind::{Containers, Counters, GrowingSets, Registers};
-use crate::gate::{Choice, Criterion, Doubt, Judged};
-use crate::history::log::{KeyQuestion, LogFile, LogReading, OperationLog};
+use crate::gate::{Criterion, Judged};
 use crate::log_check::{self, LogRequest};
-use crate::verdict::Verdict;
 
 /// Withdraws the verdict on some files unless all their plausible readings give it. Returns a choice that gives another.
 ///
@@ -135,7 +137,10 @@ impl Readings<'_> {
                 Choice::Without(field) => {
                     reading.mapping.columns.insert(*field, String::new());
                 }
-                Choice::Model(checker) => request.request.criterion = Some(Criterion::Checker(*checker)),
+                Choice::Model(name) => {
+                    let checker = name.parse().expect("a choice has the name of a checker");
+                    request.request.criterion = Some(Criterion::Checker(checker));
+                }
                 Choice::TimeUnit(unit) => reading.mapping.time_unit = Some(*unit),
                 Choice::FalseAnswers(meaning) => request.request.assumptions.false_answers = Some(*meaning),
             }

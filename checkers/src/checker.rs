@@ -2,22 +2,24 @@
 
 use std::str::FromStr;
 
-use crate::diagnosis::{AnomalyName, Diagnosis};
-use crate::gate::{Assumptions, Canonical, Criterion, Pass};
-use crate::history::{Event, History, Tape};
-use crate::integrity::{Shape, any_shape, unless_invented};
-use crate::jepsen::Workload;
-use crate::judgement::{Checking, Judgement};
+use grudge_checkers_core::assumptions::Assumptions;
+use grudge_checkers_core::diagnosis::{AnomalyName, Diagnosis};
+use grudge_checkers_core::judgement::{Checking, Judgement};
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{Event, History, Tape};
+use grudge_checkers_invariants::integrity::{Shape, any_shape, unless_invented};
+use grudge_checkers_invariants::jepsen::Workload;
+use grudge_checkers_invariants::recipes::Recipe;
+use grudge_checkers_invariants::{counter, holders, ids, lease, pairs, session, set};
+use grudge_checkers_linearizability::model::{Named, Parameters};
+use grudge_checkers_linearizability::verify::Proof;
+use grudge_checkers_transactions::{self as transactions, Promise};
+
+use crate::gate::{Canonical, Criterion, Pass};
 use crate::ladder::{self, Level};
-use crate::linearizability::Limits;
-use crate::model::{Named, Parameters};
 use crate::online::{Reads, Watch};
-use crate::paired::PairedHistory;
-use crate::recipes::Recipe;
-use crate::transactions::{self, Promise};
-use crate::verdict::{Verdict, Witness};
-use crate::verify::Proof;
-use crate::{counter, holders, ids, lease, pairs, session, set};
 
 /// A check of histories, by its name on a command line. The [`gate`](crate::gate) applies it to a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,7 +40,7 @@ pub enum Checker {
     Counter,
     /// Uniqueness of generated ids: [`ids`].
     Ids,
-    /// A workload of Jepsen's library: [`jepsen`](crate::jepsen).
+    /// A workload of Jepsen's library: [`jepsen`](grudge_checkers_invariants::jepsen).
     Workload(Workload),
     /// All levels of consistency that registers may have: [`ladder`](mod@ladder).
     Ladder,
@@ -46,9 +48,9 @@ pub enum Checker {
     Level(Level),
     /// An isolation level of transactions: [`transactions`].
     Transactions(Promise),
-    /// A recipe on a coordinator: [`recipes`](crate::recipes).
+    /// A recipe on a coordinator: [`recipes`](grudge_checkers_invariants::recipes).
     Recipe(Recipe),
-    /// Acknowledged writes that the last reads lack: [`integrity`](crate::integrity).
+    /// Acknowledged writes that the last reads lack: [`integrity`](grudge_checkers_invariants::integrity).
     Durability,
 }
 

@@ -10,13 +10,14 @@ mod repairs;
 
 use std::fmt::Write as _;
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_core::xml::escape;
+use grudge_checkers_history::{Event, Kind};
+pub use periods::Band;
+use repairs::Repairs;
 use serde_json::Value;
 
 use crate::checker::Checker;
-use crate::history::{Event, Kind};
-use crate::verdict::Witness;
-pub use periods::Band;
-use repairs::Repairs;
 
 // All in the SVG's own units.
 const MARGIN: usize = 10;
@@ -311,17 +312,11 @@ fn cut(text: &str, letters: usize) -> String {
     text.char_indices().nth(letters).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }
 
-/// Escapes the text of an XML element. Replaces characters that XML cannot hold.
-pub(crate) fn escape(text: &str) -> String {
-    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let is_forbidden = |c: char| c.is_control() && !matches!(c, '\t' | '\n') || matches!(c, '\u{fffe}' | '\u{ffff}');
-    escaped.replace(is_forbidden, "\u{fffd}")
-}
-
 #[cfg(test)]
 mod tests {
+    use grudge_checkers_history::History;
+
     use super::*;
-    use crate::history::History;
 
     #[test]
     fn a_stale_read_is_shown_with_the_value_that_was_due() {

@@ -3,12 +3,13 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
+use grudge_checkers_core::profile::Profile;
+use grudge_checkers_history::{Event, Kind, Process, ReadError, Tape, is_false};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::refusals::{self, RefusalTally, Refusals};
-use super::{Assumptions, Census, Criterion, Profile};
-use crate::history::{Event, Kind, Process, ReadError, Tape, is_false};
+use super::{Assumptions, Census, Criterion};
 
 /// The rewriting for one checker.
 pub(crate) struct Canonical<'a> {

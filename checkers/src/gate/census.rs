@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::time_jump::{TimeJump, TimeWatch};
-use super::{Assumption, Assumptions, Profile};
-use crate::history::{Action, Event, Kind, Process, SESSION, USED_EXTRAS, is_false};
-use crate::judgement::Judgement;
-use crate::model::{FailedCas, NullReads};
-use crate::verdict::{Verdict, Witness};
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::profile::Profile;
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::time_jump::{TimeJump, TimeWatch};
+use grudge_checkers_history::{Action, Event, Kind, Process, SESSION, USED_EXTRAS, is_false};
+use grudge_checkers_linearizability::model::{FailedCas, NullReads};
+
+use super::{Assumption, Assumptions};
 
 /// The most names of operations that are counted one by one.
 const MAX_NAMES: usize = 64;

@@ -3,14 +3,15 @@
 //! Registers, counters and banks take it as a parameter. Texts, sets and containers are [filled](Filling) by operations
 //! that precede the history. Any other checker cannot use it, and so must not report a violation that it may explain.
 
+use grudge_checkers_core::profile::ObjectKind;
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::{Action, Kind, is_false};
+use grudge_checkers_linearizability::model::Named;
 use rustc_hash::FxHashSet;
 use serde_json::Value;
 
-use super::{Assumption, Assumptions, Criterion, Judged, ObjectKind};
+use super::{Assumption, Assumptions, Criterion, Judged};
 use crate::checker::Checker;
-use crate::history::{Action, Kind, is_false};
-use crate::model::Named;
-use crate::verdict::{Verdict, Witness};
 
 /// The operations that bring an empty object into its initial state, one after another.
 pub(super) struct Filling<'a> {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::assumed::Seen;
+use grudge_checkers_history::log::OperationLog;
+use grudge_checkers_history::{Action, Event, Kind, is_false};
+
 use super::initial::{self, Filling};
 use super::refusals::{RefusalTally, Refusals};
+use super::seen::Seen;
 use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged};
 use crate::guess::Guess;
-use crate::history::log::OperationLog;
-use crate::history::{Action, Event, Kind, is_false};
 use crate::log_check::LogRequest;
 
 /// The gate for one log.

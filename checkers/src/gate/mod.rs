@@ -11,8 +11,6 @@
 //!
 //! [`judge`] is for a history that is read from a file, and [`RunGate`] for one in memory that has several checks.
 
-mod assumed;
-mod assumptions;
 mod canonical;
 mod census;
 mod initial;
@@ -20,37 +18,36 @@ mod log;
 mod profile;
 mod refusals;
 mod run;
+mod seen;
 mod shortcut;
-mod time_jump;
 mod versions;
 
 use std::ops::ControlFlow;
 
-pub(crate) use assumed::Doubt;
-pub use assumed::{Assumed, Choice};
-pub use assumptions::{Assumption, Assumptions, FalseAnswers};
 pub(crate) use canonical::Canonical;
 pub(crate) use census::Census;
+pub use grudge_checkers_core::assumptions::{Assumption, Assumptions};
+use grudge_checkers_core::diagnosis::AnomalyName;
+use grudge_checkers_core::judgement::{Checking, HistoryHeader, Judgement};
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::profile::Profile;
+use grudge_checkers_core::verdict::Verdict;
+pub use grudge_checkers_history::assumed::{Assumed, Choice, FalseAnswers};
+pub use grudge_checkers_history::time_jump::TimeJump;
+use grudge_checkers_history::{Event, ReadError, Tape};
+use grudge_checkers_linearizability::linearizability;
+use grudge_checkers_linearizability::model::Told;
+use grudge_checkers_linearizability::verify::Proof;
 pub(crate) use log::LogGate;
-pub(crate) use profile::{ObjectKind, OrderUse, Profile, SpanEnd};
 pub use run::{RunGate, Scope};
-pub use time_jump::TimeJump;
-pub(crate) use time_jump::TimeWatch;
 
-use self::assumed::Seen;
 use self::initial::Filling;
 use self::refusals::RefusalTally;
+use self::seen::Seen;
 use self::versions::{Unversioned, VersionedKeys};
 use crate::checker::Checker;
-use crate::diagnosis::AnomalyName;
 use crate::guess::Guess;
-use crate::history::{Event, ReadError, Tape};
-use crate::judgement::{Checking, HistoryHeader, Judgement};
 use crate::ladder::Level;
-use crate::linearizability::{self, Limits};
-use crate::model::Told;
-use crate::verdict::Verdict;
-use crate::verify::Proof;
 
 /// Number of events that are read for a first guess before the check begins.
 const SAMPLE: u64 = 10_000;

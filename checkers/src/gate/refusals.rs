@@ -8,11 +8,12 @@
 //!
 //! A refusal is [in doubt](RefusalTally::has_doubt) where `false` may as well tell what the update has found.
 
+use grudge_checkers_core::profile::{ObjectKind, Profile};
+use grudge_checkers_history::{Action, Event, Kind, Process, is_false};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::{Assumptions, Criterion, FalseAnswers, ObjectKind, Profile};
-use crate::history::{Action, Event, Kind, Process, is_false};
+use super::{Assumptions, Criterion, FalseAnswers};
 
 /// Finds the refusals among events, which it takes in their order.
 pub(super) struct Refusals {

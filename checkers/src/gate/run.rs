@@ -5,16 +5,18 @@
 
 use std::cell::OnceCell;
 
-use super::profile::Others;
+use grudge_checkers_core::diagnosis::Diagnosis;
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::profile::{Others, Profile};
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{Event, History};
+use grudge_checkers_invariants::integrity::Shape;
+use grudge_checkers_linearizability::linearizability::anomaly_name;
+
 use super::refusals::{self, Refusals};
-use super::{Assumptions, Canonical, Census, Criterion, Profile, versions};
+use super::{Assumptions, Canonical, Census, Criterion, versions};
 use crate::checker::Checker;
-use crate::diagnosis::Diagnosis;
-use crate::history::{Event, History};
-use crate::integrity::Shape;
-use crate::linearizability::{Limits, anomaly_name};
-use crate::paired::PairedHistory;
-use crate::verdict::Verdict;
 
 const NOTHING_SUCCEEDED: &str = "no operation succeeded, so there was nothing to check; the errors are in the history";
 const REFUSAL_AS_SUCCESS: &str = "an update has returned `false`; if it was refused, the client has to report it as \
@@ -84,7 +86,7 @@ impl<'g, 'h> RunGate<'g, 'h> {
     pub fn admit(&self, diagnosis: Diagnosis, scope: Scope, passed_over: &[&str]) -> Diagnosis {
         let profile = match scope {
             Scope::Checker(checker) => checker.profile(),
-            Scope::Data(shape) => Profile::of_data(shape),
+            Scope::Data(shape) => shape.profile(),
             Scope::Any => Profile::OF_PROGRAM,
         };
 

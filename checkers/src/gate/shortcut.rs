@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::Tape;
+use grudge_checkers_linearizability::model::Named;
+
 use super::{Assumptions, Criterion, Pass};
 use crate::checker::Checker;
-use crate::history::Tape;
 use crate::ladder::Ladder;
-use crate::linearizability::Limits;
-use crate::model::Named;
-use crate::verdict::Verdict;
 
 /// The number of events from which a history is long.
 const LONG: usize = 100_000;

@@ -5,14 +5,16 @@
 
 use std::time::Instant;
 
-use super::{Assumption, Assumptions, Profile};
+use grudge_checkers_core::diagnosis::Diagnosis;
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::profile::Profile;
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{Action, Event, History, Operation, Outcome, ReadError, Tape, by_key};
+
+use super::{Assumption, Assumptions};
 use crate::checker::Checker;
-use crate::diagnosis::Diagnosis;
-use crate::history::{Action, Event, History, Operation, Outcome, ReadError, Tape, by_key};
 use crate::ladder::{Ladder, Level};
-use crate::linearizability::Limits;
-use crate::paired::PairedHistory;
-use crate::verdict::{Verdict, Witness};
 
 /// The advice that follows a doubt about a file.
 const WITHOUT_VERSIONS: &str = ", and `--without version` goes by the values alone";
@@ -91,7 +93,7 @@ impl VersionedKeys {
         // The notes on one key would read like notes on all.
         let mut of_keys = self.counted.iter().map(|history| diagnose(checker, history));
         if let Some(violation) = of_keys.find(|it| matches!(it.verdict, Verdict::Invalid { .. })) {
-            return Diagnosis { notes: Vec::new(), ..violation };
+            return violation.with_notes(Vec::new());
         }
 
         if let Some(flaw) = self.flaw {
@@ -117,8 +119,8 @@ impl VersionedKeys {
 /// Returns the reason why the versions of one key may not order its writes.
 fn flaw(operations: &[Operation<'_>]) -> Option<&'static str> {
     let deletes = |operation: &Operation<'_>| match Action::of(operation.f()) {
-        Some(Action::Overwrite) => crate::models::argument(operation).is_null(),
-        Some(Action::Swap) => crate::models::argument(operation)[1].is_null(),
+        Some(Action::Overwrite) => grudge_checkers_linearizability::model::argument(operation).is_null(),
+        Some(Action::Swap) => grudge_checkers_linearizability::model::argument(operation)[1].is_null(),
         _ => false,
     };
     if operations.iter().any(|operation| operation.outcome() != Outcome::Fail && deletes(operation)) {

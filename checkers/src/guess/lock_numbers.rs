@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::history::{Event, Kind};
+use grudge_checkers_history::{Event, Kind};
 
 /// What the numbers that `acquire` returns may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,15 +8,16 @@ mod lock_numbers;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_history::assumed::{Assumed, Choice};
+use grudge_checkers_history::{Event, Kind, Process, ReadError, Recording, rules};
+use grudge_checkers_linearizability::model::{Named, Parameters};
 use serde_json::Value;
 
 use self::lock_numbers::{LockNumbers, NumberMeaning};
 use crate::checker::Checker;
-use crate::gate::{Assumed, Choice, Judged, Pass, Refusal};
-use crate::history::{Event, Kind, Process, ReadError, Recording, rules};
-use crate::judgement::Judgement;
-use crate::linearizability::Limits;
-use crate::model::{Named, Parameters};
+use crate::gate::{Judged, Pass, Refusal};
 
 /// The names and value hints of the clients' operations so far, and the checker that fits them.
 #[derive(Clone, Debug, Default)]
@@ -155,10 +156,10 @@ const BY_NAMES: &[(&[&str], &str)] = &[
     (&["publish", "cached", "compare"], "config"),
     (&["register", "prove", "deregister", "crash", "lookup", "view", "route"], "registry"),
     (&["write", "watch", "compact"], "watch"),
-    (crate::etcd::Request::NAMES, "etcd-api"),
+    (grudge_checkers_invariants::etcd::Request::NAMES, "etcd-api"),
     (&["create", "add-child", "remove-child", "touch", "exists"], "sweep"),
     (&["write", "count-events"], "persistent-watch"),
-    (crate::recipes::znodes::OPERATIONS, "zookeeper-api"),
+    (grudge_checkers_invariants::recipes::znodes::OPERATIONS, "zookeeper-api"),
 ];
 
 impl Guess {
@@ -222,11 +223,14 @@ impl Guess {
 
         let are_tokens = "`acquire` returns fencing tokens";
         Some(match self.lock_numbers.meaning() {
-            NumberMeaning::Tokens => Assumed::unless(are_tokens, Choice::Model(plain)),
-            NumberMeaning::Open => Assumed::in_doubt(are_tokens, Choice::Model(fenced), vec![Choice::Model(plain)]),
-            NumberMeaning::NoTokens | NumberMeaning::Flags => {
-                Assumed::unless("the numbers that `acquire` returns are no fencing tokens", Choice::Model(fenced))
+            NumberMeaning::Tokens => Assumed::unless(are_tokens, Choice::Model(plain.name())),
+            NumberMeaning::Open => {
+                Assumed::in_doubt(are_tokens, Choice::Model(fenced.name()), vec![Choice::Model(plain.name())])
             }
+            NumberMeaning::NoTokens | NumberMeaning::Flags => Assumed::unless(
+                "the numbers that `acquire` returns are no fencing tokens",
+                Choice::Model(fenced.name()),
+            ),
         })
     }
 

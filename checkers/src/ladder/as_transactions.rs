@@ -3,15 +3,15 @@
 //! With each operation as a transaction, a sequential order is a serial order that keeps the order of each session. If
 //! values are written once, the checker of [`transactions`] infers most of it instead of trying it.
 
+use grudge_checkers_core::judgement::judge_all;
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::{Event, History, Kind};
+use grudge_checkers_transactions::{self as transactions, Isolation, Promise};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
 use super::record::{CallEvent, RegisterRecord};
-use crate::history::{Event, History, Kind};
-use crate::judgement::judge_all;
-use crate::linearizability::Limits;
-use crate::transactions::{self, Isolation, Promise};
-use crate::verdict::Verdict;
 
 /// Decides sequential consistency; none if the translation would change the question, or it stays open.
 pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option<Verdict> {
@@ -77,14 +77,14 @@ pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option
 
 #[cfg(test)]
 mod tests {
+    use grudge_checkers_history::Process;
+    use grudge_checkers_linearizability::model::RegisterRules;
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
     use serde_json::Value;
 
     use super::*;
-    use crate::history::Process;
     use crate::ladder::sequential::search;
-    use crate::models::RegisterRules;
 
     /// Generates operations that observe any earlier value of their key.
     fn history(seed: u64) -> History {
@@ -115,7 +115,7 @@ mod tests {
         let mut decided = [0, 0];
         for seed in 0..3000 {
             let history = history(seed);
-            let paired = crate::paired::PairedHistory::new(&history).expect("it pairs");
+            let paired = grudge_checkers_history::paired::PairedHistory::new(&history).expect("it pairs");
             let record = RegisterRecord::read(&paired, &RegisterRules::usual()).expect("it is well formed");
             let Some(verdict) = sequential(&record, &Limits::default()) else { continue };
             assert_eq!(verdict.name(), search(&record, &Limits::default()).name(), "seed {seed}");

@@ -10,12 +10,12 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::{Process, possibly_last};
+use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashSet;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
-use crate::history::{Process, possibly_last};
-use crate::models::Datum;
-use crate::verdict::Verdict;
 
 /// The node that served a read, or the process that made it if the node is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,16 +14,17 @@
 //! To keep the number of edges small, the past of a session is a chain of nodes: each node is as new as the newest
 //! operation before it, whatever the order is, so chains rule out no order.
 
+use std::collections::VecDeque;
+
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_linearizability::model::Datum;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 use rustc_hash::{FxHashMap, FxHashSet};
-use std::collections::VecDeque;
 
 use super::Level;
 use super::record::{CallEvent, RegisterAccess, RegisterCall, RegisterRecord};
-use crate::models::Datum;
-use crate::verdict::{Verdict, Witness};
 
 /// The verdicts, in the order of the levels.
 pub(super) struct GuaranteeVerdicts {

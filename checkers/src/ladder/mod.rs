@@ -31,7 +31,7 @@
 //! # Versions
 //!
 //! If any successful operation has a version, versions are part of the results: all levels but the last require an
-//! order in which the writes of all keys are in the order of their versions, as in [`session`](crate::session). That is
+//! order in which the writes of all keys are in the order of their versions, as in [`session`](grudge_checkers_invariants::session). That is
 //! decided in O(n log n) ([`mod@version_order`]). An operation that succeeded without a version then proves nothing by
 //! its place in that order.
 //!
@@ -57,12 +57,13 @@ mod version_order;
 use std::fmt;
 use std::time::Instant;
 
-use crate::diagnosis::Diagnosis;
-use crate::history::History;
-use crate::linearizability::{self, Limits};
-use crate::models::{CasRegister, Meaning, Model, RegisterRules, Retold};
-use crate::paired::PairedHistory;
-use crate::verdict::{Verdict, Witness};
+use grudge_checkers_core::diagnosis::Diagnosis;
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::History;
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_linearizability::linearizability;
+use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 use guarantees::GuaranteeVerdicts;
 use record::RegisterRecord;
 use version_order::{OrderMode, VersionResult};

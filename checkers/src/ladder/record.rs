@@ -1,11 +1,10 @@
 //! The history in the form that all levels use: the operations on registers that happened or may have.
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{Operation, Outcome, Process};
+use grudge_checkers_linearizability::model::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
 use rustc_hash::{FxHashMap, FxHashSet};
-
-use crate::history::{Operation, Outcome, Process};
-use crate::models::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
-use crate::paired::PairedHistory;
-use crate::verdict::Witness;
 
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,7 +157,7 @@ impl<'h> RegisterRecord<'h> {
             },
             ("read" | "write" | "cas", ..) | (_, Outcome::Fail, _) => None,
             (f, ..) if super::PASSED_OVER.contains(&f) => None,
-            _ => return Err(crate::jepsen::unexpected(operation, "`read`, `write` or `cas`")),
+            _ => return Err(grudge_checkers_invariants::jepsen::unexpected(operation, "`read`, `write` or `cas`")),
         })
     }
 

@@ -15,13 +15,13 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Instant;
 
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
 use super::record::RegisterRecord;
-use crate::linearizability::Limits;
-use crate::models::Datum;
-use crate::verdict::Verdict;
 
 /// Maximum number of configurations, and the same number again for minimising a contradiction.
 const MAX_CONFIGURATIONS: usize = 1 << 18;

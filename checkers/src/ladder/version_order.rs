@@ -15,11 +15,11 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashMap;
 
 use super::record::{CallEvent, RegisterAccess, RegisterRecord};
-use crate::models::Datum;
-use crate::verdict::Witness;
 
 /// The order of operations that must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,16 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::profile::SpanEnd;
+use grudge_checkers_history::log::{OperationLog, Timeline};
+use grudge_checkers_history::order::{HappenedBefore, OpId};
+use grudge_checkers_history::{Event, History, Kind, Tape, by_number};
+use grudge_checkers_invariants::holders::{self, Holder};
+use grudge_checkers_linearizability::graph::Bounds;
+
 use super::outcome::{Evidence, Outcome};
 use super::trial::Trial;
 use super::{spans, wording};
-use crate::by_number;
-use crate::gate::{Canonical, SpanEnd};
-use crate::graph::{Bounds, HappenedBefore, OpId};
-use crate::history::log::{OperationLog, Timeline};
-use crate::history::{Event, History, Kind, Tape};
-use crate::holders::{self, Holder};
-use crate::judgement::Judgement;
+use crate::gate::Canonical;
 
 /// The calls of one client for one lock, each in the order of their starts.
 #[derive(Default)]

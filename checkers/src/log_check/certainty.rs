@@ -1,16 +1,17 @@
 //! Tells whether a violation that one possible order of the events shows would show in all of them.
 
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::Event;
+use grudge_checkers_history::log::{OperationLog, Timeline};
+use grudge_checkers_history::order::{HappenedBefore, NEVER, OpId};
+use grudge_checkers_linearizability::graph::Bounds;
 use rustc_hash::FxHashSet;
 use serde_json::Value;
 
 use super::outcome::Outcome;
 use super::spans;
 use super::trial::Trial;
-use crate::gate::OrderUse;
-use crate::graph::{Bounds, HappenedBefore, NEVER, OpId};
-use crate::history::Event;
-use crate::history::log::{OperationLog, Timeline};
-use crate::verdict::Verdict;
 
 /// Returns true if all that a timeline claims is known, wherever its counterexample may depend on that.
 pub(super) fn holds(trial: &Trial<'_>, order: &HappenedBefore, timeline: &Timeline<'_>, shown: &[OpId]) -> bool {

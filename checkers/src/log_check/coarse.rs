@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use grudge_checkers_history::log::OperationLog;
+
 use super::outcome::Outcome;
-use crate::history::log::OperationLog;
 
 /// A resolution from which on the user is told of it, in nanoseconds.
 const COARSE: i64 = 500_000_000;

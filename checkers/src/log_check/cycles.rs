@@ -2,13 +2,14 @@
 //!
 //! A cycle may pass through the order of several clocks, which no single sequence of events can show.
 
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::{ExplicitOrder, HappenedBefore};
+use grudge_checkers_transactions::{self as transactions, KnownOrder, Promise};
+
 use super::outcome::{Evidence, Outcome};
 use super::trial::Trial;
 use super::wording;
 use crate::gate::Canonical;
-use crate::graph::{ExplicitOrder, HappenedBefore};
-use crate::history::log::Timeline;
-use crate::transactions::{self, KnownOrder, Promise};
 
 /// Returns an anomaly that a promise forbids, if the known order proves one.
 pub(super) fn refute(trial: &Trial<'_>, order: &HappenedBefore, promise: Promise) -> Option<Outcome> {

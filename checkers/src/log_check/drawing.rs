@@ -3,13 +3,14 @@
 use std::fmt::Write as _;
 use std::io;
 
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::{Edge, ExplicitOrder, OpId};
+use grudge_checkers_history::{Kind, Tape};
+use grudge_checkers_linearizability::graph::dot_string;
 use serde::Serializer as _;
 use serde_json::{Value, json};
 
 use super::JudgedLog;
-use crate::graph::{Edge, ExplicitOrder, OpId, dot_string};
-use crate::history::log::Timeline;
-use crate::history::{Kind, Tape};
 
 impl JudgedLog {
     /// Returns the events in an order that follows the clocks, to be plotted.

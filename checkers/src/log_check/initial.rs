@@ -6,16 +6,18 @@
 //! The weaker levels ignore real time, and could put such a write anywhere. For them, a value that was read and never
 //! written is taken for the initial one, and a violation stands only on keys that have such a value.
 
+use grudge_checkers_core::assumptions::Assumptions;
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::log::OperationLog;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::{Event, History, Kind, Operation};
+use grudge_checkers_linearizability::model::{CasRegister, Data, Datum, Meaning, Model};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
-use crate::gate::{Assumptions, Canonical, Criterion, OrderUse};
-use crate::graph::OpId;
-use crate::history::log::OperationLog;
-use crate::history::{Event, History, Kind, Operation};
-use crate::judgement::Judgement;
-use crate::model::{CasRegister, Data, Datum, Meaning, Model};
-use crate::verdict::Verdict;
+use crate::gate::{Canonical, Criterion};
 
 /// What the operations on one key show about its first value.
 #[derive(Default)]

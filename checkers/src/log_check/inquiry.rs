@@ -1,15 +1,17 @@
 //! What the [strategies](super::strategy) know about a log, and what they have found out so far.
 
+use grudge_checkers_core::profile::{OrderUse, Profile};
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::{HappenedBefore, OpId};
+use grudge_checkers_linearizability::graph::{Bounds, Found};
+use grudge_checkers_transactions::Promise;
+
 use super::on_graph::Prepared;
 use super::outcome::Outcome;
 use super::strategy::StrategyName;
 use super::trial::{MAX_TINY, Trial};
 use super::{beliefs, certainty, cycles, spans, views};
 use crate::checker::Checker;
-use crate::gate::{OrderUse, Profile};
-use crate::graph::{Bounds, Found, HappenedBefore, OpId};
-use crate::history::log::Timeline;
-use crate::transactions::Promise;
 
 /// The most operations of a log that can be checked many times over without a noticeable delay.
 const MAX_SHORT: usize = 500;

@@ -6,16 +6,18 @@
 //! So for `convergent`, offsets count only if they make a log of more than 16 operations linearizable. Other offsets
 //! might merely hide the last reads from the check.
 
+use grudge_checkers_core::judgement::Decider;
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::HappenedBefore;
+use grudge_checkers_linearizability::graph::Bounds;
+use grudge_checkers_linearizability::model::Named;
+
 use super::clocks::Times;
 use super::outcome::Outcome;
 use super::trial::{MAX_TINY, Trial};
 use crate::checker::Checker;
 use crate::gate::Criterion;
-use crate::graph::{Bounds, HappenedBefore};
-use crate::history::log::Timeline;
-use crate::judgement::Decider;
 use crate::ladder::Level;
-use crate::model::Named;
 
 impl Trial<'_> {
     pub(super) fn searches_sequential_order(&self) -> bool {

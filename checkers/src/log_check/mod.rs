@@ -1,4 +1,4 @@
-//! Judges [logs](crate::history::log), in which "happened before" is a partial order: clocks may differ, a client's
+//! Judges [logs](grudge_checkers_history::log), in which "happened before" is a partial order: clocks may differ, a client's
 //! operations may touch, and causes may be known.
 //!
 //! If intervals describe that order, the checkers read it as any other history. Otherwise the [strategies](strategy) are
@@ -25,21 +25,25 @@ mod wording;
 
 use std::time::Duration;
 
-use crate::checker::Checker;
-use crate::gate::{Assumptions, Criterion, Judged, LogGate, OrderUse, Refusal, Request};
-use crate::graph::{ANY_SKEW, Bounds};
-use crate::guess::Guess;
-use crate::history::Event;
-use crate::history::log::{ClientTrust, OperationLog, RowPlace};
-use crate::judgement::Judgement;
-use crate::model::Named;
-use crate::verdict::Verdict;
-use crate::verify::Proof;
 pub use clocks::ClockOffset;
 use clocks::ClockQuestion;
+use grudge_checkers_core::assumptions::Assumptions;
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::Event;
+use grudge_checkers_history::log::{ClientTrust, OperationLog, RowPlace};
+use grudge_checkers_history::order::ANY_SKEW;
+use grudge_checkers_linearizability::graph::Bounds;
+use grudge_checkers_linearizability::model::Named;
+use grudge_checkers_linearizability::verify::Proof;
 use outcome::{Evidence, Outcome};
 pub use strategy::StrategyName;
 use trial::Trial;
+
+use crate::checker::Checker;
+use crate::gate::{Criterion, Judged, LogGate, Refusal, Request};
+use crate::guess::Guess;
 
 /// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
 const MAX_UNASKED: usize = 10_000;

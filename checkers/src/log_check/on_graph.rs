@@ -2,20 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_core::judgement::{Decider, HistoryHeader, Judgement, Linearization};
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::{HappenedBefore, OpId};
+use grudge_checkers_history::{Event, History, Kind, Operation, Tape};
+use grudge_checkers_linearizability::graph::{Bounds, Found, GAVE_UP, GraphSearch, Objects};
+use grudge_checkers_linearizability::model::Named;
+use grudge_checkers_linearizability::verify::Proof;
+
 use super::clocks::{Offsets, Times};
 use super::outcome::{Evidence, Outcome};
 use super::trial::Trial;
 use super::{UNASKED_TIME, wording};
 use crate::checker::Checker;
-use crate::gate::{Canonical, Census, Criterion, OrderUse};
-use crate::graph::{Bounds, Found, GAVE_UP, GraphSearch, HappenedBefore, Objects, OpId};
-use crate::history::log::Timeline;
-use crate::history::{Event, History, Kind, Operation, Tape};
-use crate::judgement::{Decider, HistoryHeader, Judgement, Linearization};
+use crate::gate::{Canonical, Census, Criterion};
 use crate::ladder::Level;
-use crate::model::Named;
-use crate::verdict::Verdict;
-use crate::verify::Proof;
 
 /// A search on the graph, with what the gate has seen of the operations.
 pub(super) struct Prepared<'o> {

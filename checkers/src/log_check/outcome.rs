@@ -1,12 +1,13 @@
 //! The result of one check of a log.
 
+use grudge_checkers_core::diagnosis::AnomalyName;
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_linearizability::verify::Proof;
+
 use super::clocks::Offsets;
 use super::strategy::StrategyName;
-use crate::diagnosis::AnomalyName;
-use crate::graph::OpId;
-use crate::judgement::Judgement;
-use crate::verdict::Verdict;
-use crate::verify::Proof;
 
 /// The operations on which a verdict rests.
 #[derive(Debug, Default)]

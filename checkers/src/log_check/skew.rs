@@ -5,12 +5,15 @@
 use std::fmt;
 use std::time::Duration;
 
+use grudge_checkers_core::assumptions::Assumptions;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::log::OperationLog;
+use grudge_checkers_history::order::ANY_SKEW;
+use grudge_checkers_linearizability::graph::Bounds;
+
 use super::initial;
 use super::trial::Trial;
-use crate::gate::{Assumptions, Criterion};
-use crate::graph::{ANY_SKEW, Bounds};
-use crate::history::log::OperationLog;
-use crate::verdict::Verdict;
+use crate::gate::Criterion;
 
 /// The result of the search. Skews are in nanoseconds.
 #[derive(Clone, Copy, Debug)]

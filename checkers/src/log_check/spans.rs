@@ -1,12 +1,13 @@
-//! The rules for a checker whose violation is an overlap of [spans](crate::gate::Profile::span_end).
+//! The rules for a checker whose violation is an overlap of [spans](grudge_checkers_core::profile::Profile::span_end).
 //!
 //! A span begins with a return and may end with one. So the order of two returns matters, which "happened before" does
 //! not give, and which even one clock does not show for returns of the same time.
 
+use grudge_checkers_core::profile::SpanEnd;
+use grudge_checkers_history::log::{OperationLog, Timeline};
+use grudge_checkers_history::order::{HappenedBefore, OpId};
+
 use super::trial::Trial;
-use crate::gate::SpanEnd;
-use crate::graph::{HappenedBefore, OpId};
-use crate::history::log::{OperationLog, Timeline};
 
 /// Returns true if each span of a counterexample has certainly begun before that of the other client ended, or if the
 /// checker has no spans.

@@ -6,12 +6,12 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_linearizability::graph::Bounds;
 use serde::Serialize;
 
 use super::inquiry::Inquiry;
 use super::outcome::Outcome;
-use crate::graph::Bounds;
-use crate::verdict::Verdict;
 
 /// The least time of a [glance](Share::Glance).
 const MIN_GLANCE: Duration = Duration::from_millis(20);

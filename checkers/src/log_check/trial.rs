@@ -1,16 +1,20 @@
 //! One check of a log, with one bound on the difference of its clocks.
 
+use grudge_checkers_core::assumptions::Assumptions;
+use grudge_checkers_core::judgement::{Judgement, Linearization};
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_history::log::{EventTimes, LogError, OperationLog, Timeline, WithSessions};
+use grudge_checkers_history::order::{HappenedBefore, OpId};
+use grudge_checkers_history::{Event, History, Tape};
+use grudge_checkers_linearizability::graph::Bounds;
+use grudge_checkers_linearizability::verify::Proof;
+
 use super::clocks::{self, Solution, Times};
 use super::inquiry::Inquiry;
 use super::outcome::{Evidence, Outcome};
 use super::strategy::{self, StrategyName};
 use super::{certainty, unknown, wording};
-use crate::gate::{Assumptions, Canonical, Criterion, OrderUse, Pass, TimeJump};
-use crate::graph::{Bounds, HappenedBefore, OpId};
-use crate::history::log::{EventTimes, LogError, OperationLog, Timeline, WithSessions};
-use crate::history::{Event, History, Tape};
-use crate::judgement::{Judgement, Linearization};
-use crate::verify::Proof;
+use crate::gate::{Canonical, Criterion, Pass, TimeJump};
 
 /// The most operations of which all orders are tried sooner than their clocks are solved for.
 pub(super) const MAX_TINY: usize = 16;

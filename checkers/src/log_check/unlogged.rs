@@ -1,13 +1,13 @@
 //! Withdraws a violation that a write may explain whose value was not logged.
 
+use grudge_checkers_core::profile::{OrderUse, Profile};
+use grudge_checkers_history::Kind;
+use grudge_checkers_history::log::OperationLog;
+use grudge_checkers_history::order::OpId;
 use rustc_hash::FxHashSet;
 
 use super::outcome::Outcome;
 use super::unknown;
-use crate::gate::{OrderUse, Profile};
-use crate::graph::OpId;
-use crate::history::Kind;
-use crate::history::log::OperationLog;
 
 /// Returns what replaces an outcome that is in doubt: a violation on keys that have all their values, or else `unknown`.
 pub(super) fn reconsider(

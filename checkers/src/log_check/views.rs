@@ -10,13 +10,14 @@
 
 use std::collections::BTreeSet;
 
+use grudge_checkers_history::by_number;
+use grudge_checkers_history::log::{OperationLog, Timeline};
+use grudge_checkers_history::order::{HappenedBefore, NEVER, OpId};
+use grudge_checkers_linearizability::graph::Bounds;
 use rustc_hash::FxHashMap;
 
 use super::outcome::Outcome;
 use super::trial::Trial;
-use crate::by_number;
-use crate::graph::{Bounds, HappenedBefore, NEVER, OpId};
-use crate::history::log::{OperationLog, Timeline};
 
 /// Returns a violation that a view shows. Those from the chains of the `suspects` are tried first.
 pub(super) fn refute(trial: &Trial<'_>, order: &HappenedBefore, suspects: &[OpId], bounds: Bounds) -> Option<Outcome> {

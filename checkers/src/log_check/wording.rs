@@ -1,11 +1,11 @@
 //! Lets the sentences of a verdict name the clients and lines of a log, where checkers name processes and events.
 
-use crate::graph::OpId;
-use crate::history::log::{OperationLog, Timeline};
-use crate::history::{Kind, Process, Tape};
-use crate::judgement::Judgement;
-use crate::mentions::{self, Mention};
-use crate::verdict::Verdict;
+use grudge_checkers_core::judgement::Judgement;
+use grudge_checkers_core::mentions::{self, Mention};
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::log::{OperationLog, Timeline};
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::{Kind, Process, Tape};
 
 /// Rewords a judgement of a timeline, and returns the operations of its counterexample in the order of their calls.
 pub(super) fn translate(judgement: &mut Judgement, timeline: &Timeline<'_>, log: &OperationLog) -> Vec<OpId> {

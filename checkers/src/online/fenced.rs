@@ -1,6 +1,6 @@
 //! Incremental monitor of fenced locks.
 //!
-//! In a linearization of a [fenced mutex](crate::models::FencedMutex) tokens grow, and the operations of one token are
+//! In a linearization of a [fenced mutex](grudge_checkers_linearizability::model::FencedMutex) tokens grow, and the operations of one token are
 //! its acquisition, its fenced writes, its release. So each operation has a *step*, its token and its kind, and there
 //! is a linearization if and only if
 //!
@@ -14,9 +14,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::{Event, Operation, Outcome};
+
 use super::{KeyMonitors, Monitor, ShownOperation, Violation, violation};
-use crate::history::{Event, Operation, Outcome};
-use crate::verdict::Witness;
 
 /// Monitors of fenced locks, by key.
 #[derive(Default)]

@@ -6,7 +6,7 @@
 //! | [`registers`](Watch::registers) | linearizability of registers with unique values | current values, unobserved updates of unknown outcome |
 //! | [`fenced_mutexes`](Watch::fenced_mutexes) | linearizability of fenced locks | current tokens |
 //! | [`transactions`](Watch::transactions) | snapshot isolation, serializability, by timestamps | current versions, unobserved uncertain writes |
-//! | [`sessions`](Watch::sessions) | the [session guarantees](crate::session), by versions | last versions that live sessions saw |
+//! | [`sessions`](Watch::sessions) | the [session guarantees](grudge_checkers_invariants::session), by versions | last versions that live sessions saw |
 //!
 //! If a history violates the precondition of a monitor, for example by a value that is written twice, the monitor drops
 //! that key and reports this at the end: without a violation the verdict is then unknown. Whatever a monitor finds
@@ -21,14 +21,12 @@ mod zones;
 
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
-
-use crate::history::{Event, HistoryError, Kind, Operation, Outcome, Pairing, Process, Tape};
-use crate::judgement::{Checking, Judgement};
-use crate::transactions::{Promise, TimestampMonitor};
-use crate::verdict::{Verdict, Witness};
-
+use grudge_checkers_core::judgement::{Checking, Judgement};
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::{Event, HistoryError, Kind, Operation, Outcome, Pairing, Process, Tape};
+use grudge_checkers_transactions::{Promise, TimestampMonitor};
 pub use register::Reads;
+use rustc_hash::FxHashMap;
 
 /// An incremental monitor of a running system.
 pub struct Watch {

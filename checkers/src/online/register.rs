@@ -25,15 +25,15 @@
 //! for removal, which only concerns calls that had returned, no later call can have the value from the first write.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::{Event, Operation, Outcome};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
-use std::sync::Arc;
 
 use super::zones::{RunId, ZoneEnd, Zones};
 use super::{KeyMonitors, Monitor, ShownOperation, Violation, violation};
-use crate::history::{Event, Operation, Outcome};
-use crate::verdict::Witness;
 
 /// The treatment of reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
-//! Incremental monitor of sessions, with the rules of [`session`](crate::session). A session ends with an operation of
+//! Incremental monitor of sessions, with the rules of [`session`](grudge_checkers_invariants::session). A session ends with an operation of
 //! unknown outcome.
 
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::{Event, Operation, Outcome, Process};
+use grudge_checkers_invariants::session::{Session, SessionStep};
 use rustc_hash::FxHashMap;
 
 use super::{Monitor, ShownOperation};
-use crate::history::{Event, Operation, Outcome, Process};
-use crate::session::{Session, SessionStep};
-use crate::verdict::Witness;
 
 /// Monitors of all sessions.
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl Monitor for SessionMonitors {
     }
 
     fn limitation(&self) -> Option<String> {
-        (!self.has_versions).then(|| crate::session::NO_VERSIONS.to_owned())
+        (!self.has_versions).then(|| grudge_checkers_invariants::session::NO_VERSIONS.to_owned())
     }
 
     fn remembers(&self) -> usize {

@@ -1,9 +1,10 @@
-//! Incremental monitor of transactions with timestamps, with the rules of [`transactions`](crate::transactions).
+//! Incremental monitor of transactions with timestamps, with the rules of [`transactions`](grudge_checkers_transactions).
+
+use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::{Event, Operation};
+use grudge_checkers_transactions::TimestampMonitor;
 
 use super::Monitor;
-use crate::history::{Event, Operation};
-use crate::transactions::TimestampMonitor;
-use crate::verdict::Witness;
 
 impl Monitor for TimestampMonitor {
     fn called(&mut self, invoke: &Event, at: usize) {

@@ -1,7 +1,8 @@
 //! The gap in a read of a set, which says more than the beginning of a long list.
 
+use grudge_checkers_history::Kind;
+
 use super::Bar;
-use crate::history::Kind;
 
 /// The number of elements that are shown on each side of the gap.
 const NEIGHBOURS: usize = 2;

@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
+use grudge_checkers_history::Kind;
+
 use super::{BAR, Bar, Drawing, LETTER, LINE, MARGIN, cut, escape};
-use crate::history::Kind;
 
 /// The number of letters of a band's label.
 const MAX_LABEL_LETTERS: usize = 80;

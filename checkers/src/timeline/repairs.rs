@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::verdict::Verdict;
+use grudge_checkers_history::{History, Operation, Outcome, by_number};
 use serde_json::Value;
 
-use crate::by_number;
 use crate::checker::Checker;
-use crate::history::{History, Operation, Outcome};
-use crate::linearizability::Limits;
-use crate::verdict::Verdict;
 
 /// Larger counterexamples are drawn without repairs, whose number grows with the square.
 const MAX_OPERATIONS: usize = 16;

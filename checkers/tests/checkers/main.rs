@@ -6,6 +6,7 @@
 mod common;
 
 mod ambiguous;
+mod anomaly_names;
 mod contended;
 mod counterexamples;
 mod csv;

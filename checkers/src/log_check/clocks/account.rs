@@ -3,12 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
+use grudge_checkers_linearizability::graph::Bounds;
 use serde::Serialize;
 
 use super::offsets::{Offsets, Stamp};
 use super::pins;
 use super::times::Times;
-use crate::graph::Bounds;
 use crate::log_check::outcome::Outcome;
 use crate::log_check::strategy::StrategyName;
 use crate::log_check::trial::Trial;

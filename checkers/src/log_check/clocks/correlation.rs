@@ -4,11 +4,11 @@
 //! clocks has a peak at their difference (Knapp and Carter, "The generalized correlation method for estimation of time
 //! delay", 1976), and the offsets are those with the highest sum over all pairs.
 
+use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashMap;
 
 use super::stale_reads::{Access, Accesses};
 use super::times::Times;
-use crate::model::Datum;
 
 /// The number of the first operations that are compared, for each clock. A longer stretch would be blurred by drift.
 const SAMPLE_PER_CLOCK: usize = 150;

@@ -1,16 +1,16 @@
 //! The flow of values between operations. Whatever the clocks say, no value is read before it is written.
 
+use grudge_checkers_core::profile::ObjectKind;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::{Event, Kind, Operation};
+use grudge_checkers_invariants::integrity::{Found, Key, Shape, Written, polled};
+use grudge_checkers_linearizability::model::{Data, Datum};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::constraint::NotBefore;
 use super::times::Times;
-use crate::gate::ObjectKind;
-use crate::graph::OpId;
-use crate::history::{Event, Kind, Operation};
-use crate::integrity::{Found, Key, Shape, Written, polled};
 use crate::log_check::trial::Trial;
-use crate::model::{Data, Datum};
 
 /// The form in which the operations of a checker write and find values.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,6 +3,10 @@
 //! The violation stays as long as its operations keep their order, unless one outside of it comes to explain it: a later
 //! write of the value that was read, or the release of a lock.
 
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::{Action, Event, Kind};
+use grudge_checkers_invariants::integrity::Shape;
+use grudge_checkers_linearizability::model::Named;
 use serde_json::Value;
 
 use super::constraint::{Constraint, NotBefore};
@@ -10,11 +14,7 @@ use super::flow::Flow;
 use super::offsets::Offsets;
 use super::times::Times;
 use crate::checker::Checker;
-use crate::graph::OpId;
-use crate::history::{Action, Event, Kind};
-use crate::integrity::Shape;
 use crate::log_check::trial::Trial;
-use crate::model::Named;
 
 /// The most operations of a counterexample that are compared, from its end.
 const MAX_SHOWN: usize = 40;

@@ -6,13 +6,13 @@
 
 use std::ops::Range;
 
+use grudge_checkers_linearizability::graph::Bounds;
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::constraint::{Constraint, NotBefore};
 use super::dice::Dice;
 use super::offsets::{Direction, Offsets, Stamp};
-use crate::graph::Bounds;
 
 /// The most steps of one repair, for each clock.
 const STEPS_PER_CLOCK: usize = 12;

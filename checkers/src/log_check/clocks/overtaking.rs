@@ -1,12 +1,13 @@
 //! The plainest lessons of queues, which one pass finds many at a time: no value overtakes another.
 
+use grudge_checkers_linearizability::model::Named;
+
 use super::constraint::Constraint;
 use super::flow::Transfer;
 use super::offsets::Offsets;
 use super::times::Times;
 use crate::checker::Checker;
 use crate::log_check::trial::Trial;
-use crate::model::Named;
 
 /// The most lessons of one pass.
 const MAX_LESSONS: usize = 48;

@@ -4,15 +4,16 @@
 //! drift carries that to other times. Shortest paths (Bellman, "On a routing problem", 1958) then give the earliest and
 //! the latest time of each event by one clock. What the checker finds between those holds for any such clocks.
 
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::OWN_CLOCK;
+use grudge_checkers_linearizability::graph::Bounds;
 use rustc_hash::FxHashMap;
 
 use super::constraint::NotBefore;
 use super::flow::{certain_claims, transfers};
 use super::offsets::Stamp;
 use super::times::Times;
-use crate::gate::OrderUse;
-use crate::graph::{Bounds, OWN_CLOCK};
-use crate::history::log::Timeline;
 use crate::log_check::outcome::Outcome;
 use crate::log_check::trial::Trial;
 

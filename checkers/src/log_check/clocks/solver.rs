@@ -1,5 +1,9 @@
 //! Asks the checker, learns from its counterexample, and moves the offsets, until they fit or nothing helps.
 
+use grudge_checkers_core::profile::OrderUse;
+use grudge_checkers_history::log::Timeline;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_linearizability::graph::Bounds;
 use rustc_hash::FxHashMap;
 
 use super::constraint::{Constraint, NotBefore};
@@ -14,9 +18,6 @@ use super::stale_reads::Accesses;
 use super::sums::Sums;
 use super::times::Times;
 use crate::checker::Checker;
-use crate::gate::OrderUse;
-use crate::graph::{Bounds, OpId};
-use crate::history::log::Timeline;
 use crate::ladder::Level;
 use crate::log_check::outcome::Outcome;
 use crate::log_check::spans;

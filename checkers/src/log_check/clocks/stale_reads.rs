@@ -2,15 +2,16 @@
 //!
 //! A read is stale if another value was there before it began, and no write of its own value fits between the two.
 
+use grudge_checkers_history::Kind;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_invariants::integrity::Shape;
+use grudge_checkers_linearizability::model::{Data, Datum};
+
 use super::constraint::Constraint;
 use super::flow::Flow;
 use super::offsets::Offsets;
 use super::times::Times;
-use crate::graph::OpId;
-use crate::history::Kind;
-use crate::integrity::Shape;
 use crate::log_check::trial::Trial;
-use crate::model::{Data, Datum};
 
 /// The most lessons of one pass.
 const MAX_LESSONS: usize = 24;

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_core::profile::ObjectKind;
+use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::{Event, Kind};
+use grudge_checkers_invariants::jepsen::{accounts, key_text};
 use serde_json::Value;
 
 use super::constraint::{Constraint, Term};
 use super::offsets::Offsets;
 use super::times::Times;
-use crate::gate::ObjectKind;
-use crate::graph::OpId;
-use crate::history::{Event, Kind};
-use crate::jepsen::{accounts, key_text};
 use crate::log_check::trial::Trial;
 
 /// A counter, or one account of a bank.

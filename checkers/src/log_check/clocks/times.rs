@@ -1,12 +1,12 @@
 //! The operations of a log as readings of its clocks.
 
+use grudge_checkers_history::log::OperationLog;
+use grudge_checkers_history::order::{HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId};
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::constraint::NotBefore;
 use super::offsets::{Offsets, Stamp};
-use crate::graph::{HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId};
-use crate::history::log::OperationLog;
 
 pub(in crate::log_check) struct Times<'a> {
     pub(super) log: &'a OperationLog,

@@ -1,0 +1,57 @@
+//! The writes that a test allows a fault to take away.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use grudge_checkers_history::{Event, Kind, Operation, Process};
+
+/// The times in which acknowledged writes may be lost, in nanoseconds. The starts and the ends both ascend.
+pub(super) struct Tolerance(Vec<RangeInclusive<u64>>);
+
+impl Tolerance {
+    /// Allows the loss of what was acknowledged at most `max_loss` before a fault took effect.
+    pub(super) fn of(events: &[Event], max_loss: Option<Duration>) -> Tolerance {
+        let Some(max_loss) = max_loss else { return Tolerance(Vec::new()) };
+        let max_loss = u64::try_from(max_loss.as_nanos()).unwrap_or(u64::MAX);
+
+        let mut windows: Vec<RangeInclusive<u64>> = Vec::new();
+        let mut open = 0_usize;
+        let mut start = 0;
+        for event in events.iter().filter(|event| event.process == Process::Nemesis) {
+            // A fault strikes at an unknown time between the two rows of its start. `restart` strikes until it stops.
+            let has_struck = match (event.f.as_str(), event.kind) {
+                (f, Kind::Invoke) => {
+                    if f.starts_with("start") {
+                        start = if open == 0 { event.time.saturating_sub(max_loss) } else { start };
+                        open += 1;
+                    }
+                    false
+                }
+                ("start-restart", Kind::Ok) => false,
+                (f, _) => f.starts_with("start") || f == "stop-restart",
+            };
+
+            if has_struck && open > 0 {
+                open -= 1;
+
+                // A fault that was refused has not happened.
+                let was_refused = event.kind == Kind::Fail && event.value["unproven"] != true;
+                if !was_refused {
+                    windows.push(start..=event.time);
+                }
+            }
+        }
+
+        if open > 0 {
+            windows.push(start..=u64::MAX);
+        }
+        Tolerance(windows)
+    }
+
+    /// Returns true if a write may be lost.
+    pub(super) fn excuses(&self, write: &Operation<'_>) -> bool {
+        let acknowledged = write.completion.unwrap_or(write.invoke).time;
+        let next = self.0.partition_point(|window| *window.end() < write.invoke.time);
+        self.0.get(next).is_some_and(|window| *window.start() <= acknowledged)
+    }
+}

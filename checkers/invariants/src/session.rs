@@ -1,0 +1,239 @@
+//! Session guarantees, by version (Terry et al., "Session guarantees for weakly consistent replicated data", 1994).
+//!
+//! | `f` | `value` | `version` when `ok` |
+//! |---|---|---|
+//! | `read` | the value that was read | the version of the write that put it there; none if nothing was there |
+//! | `write` | the value that is written | its own version |
+//!
+//! A process is a session: it sees one state of the system, which may be old, and may move from server to server.
+//! Versions come from the system and grow along one order of all writes: a zxid, a revision.
+//!
+//! - *Monotonic reads*: a session reads no version of a key older than one that it has read.
+//! - *Read your writes*: it reads no version of a key older than one that it has written.
+//! - *Monotonic writes*: its writes get growing versions.
+//! - *Writes follow reads*: a write gets a version above all that it has read.
+//!
+//! Operations by other names (a client that connects to another server) are not judged; the last one before a violation
+//! is shown with it. A successful operation without a version is not judged, unless a read found nothing. The check takes
+//! n log n.
+
+use std::collections::BTreeMap;
+use std::hash::Hash;
+
+use grudge_checkers_core::diagnosis::{Diagnosis, ViolationName};
+use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{History, Operation, Outcome, Process};
+use rustc_hash::FxHashMap;
+use serde_json::Value;
+
+/// Checks the session guarantees of each process.
+///
+/// A history that cannot be read, or without versions, is `unknown`.
+#[must_use]
+pub fn check(history: &History) -> Verdict {
+    Diagnosis::of(history, diagnose).verdict
+}
+
+/// The same as [`check`] for a history that is already paired, with the name of the anomaly.
+#[must_use]
+pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
+    let mut sessions: BTreeMap<Process, Session<Option<&str>, Operation<'_>>> = BTreeMap::new();
+    let mut pending: BTreeMap<Process, Vec<(Operation<'_>, SessionStep)>> = BTreeMap::new();
+    let mut has_versions = false;
+
+    for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
+        let Some(step) = SessionStep::of(operation) else { continue };
+        has_versions |= step.has_version();
+
+        // An operation joins the past of its session only when it has returned.
+        let session = sessions.entry(operation.session()).or_default();
+        let pending = pending.entry(operation.session()).or_default();
+        for (earlier, step) in pending.extract_if(.., |(earlier, _)| earlier.ret < Some(operation.call)) {
+            session.remember(earlier.key(), step, earlier);
+        }
+        pending.push((*operation, step));
+
+        if let Some(violation) = session.check(&operation.key(), step, operation) {
+            return violation.name().diagnosis(violation.witness(|operation| *operation));
+        }
+    }
+
+    if !has_versions {
+        return Diagnosis::unknown(NO_VERSIONS);
+    }
+    Diagnosis::valid()
+}
+
+/// The reason for `unknown` if no operation has a version.
+#[doc(hidden)]
+pub const NO_VERSIONS: &str = "no operation that succeeded has a version, so the state that it saw is unknown";
+
+/// A version below all others, for a read that found nothing.
+const NOTHING: i64 = i64::MIN;
+
+/// An operation of a session, by the version that it read or wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum SessionStep {
+    /// A read of this version.
+    Read(i64),
+    /// A write that got this version.
+    Write(i64),
+    /// Another operation, which may have connected the session to another server.
+    Other,
+}
+
+impl SessionStep {
+    /// Returns the step of a successful operation; none if it is not judged.
+    pub fn of(operation: &Operation<'_>) -> Option<SessionStep> {
+        let completion = operation.completion?;
+        match (operation.f(), completion.version) {
+            ("read", Some(version)) => Some(SessionStep::Read(version)),
+            ("write", Some(version)) => Some(SessionStep::Write(version)),
+            ("read", None) if completion.value == Value::Null => Some(SessionStep::Read(NOTHING)),
+            ("read" | "write", None) => None,
+            _ => Some(SessionStep::Other),
+        }
+    }
+
+    pub fn has_version(self) -> bool {
+        matches!(self, SessionStep::Read(version) | SessionStep::Write(version) if version > NOTHING)
+    }
+}
+
+/// A version that was read or written, with its operation, which is remembered as `O`.
+#[derive(Clone)]
+struct SeenVersion<O> {
+    operation: O,
+    version: i64,
+    is_write: bool,
+}
+
+impl<O> SeenVersion<O> {
+    /// Returns the version of a step, or gives the operation back if it has none.
+    fn of(step: SessionStep, operation: O) -> Result<SeenVersion<O>, O> {
+        match step {
+            SessionStep::Read(version) => Ok(SeenVersion { operation, version, is_write: false }),
+            SessionStep::Write(version) => Ok(SeenVersion { operation, version, is_write: true }),
+            SessionStep::Other => Err(operation),
+        }
+    }
+}
+
+/// The versions that a session has seen. Keys are remembered as `K`, operations as `O`.
+#[doc(hidden)]
+pub struct Session<K, O> {
+    /// The newest version of each key.
+    newest: FxHashMap<K, SeenVersion<O>>,
+    /// The newest version of all keys.
+    top: Option<SeenVersion<O>>,
+    /// The last operation that may have connected it to another server.
+    moved: Option<O>,
+}
+
+impl<K, O> Default for Session<K, O> {
+    fn default() -> Self {
+        Session { newest: FxHashMap::default(), top: None, moved: None }
+    }
+}
+
+/// A violated guarantee, with the earlier and the later version.
+#[doc(hidden)]
+pub struct SessionViolation<O> {
+    guarantee: &'static str,
+    before: SeenVersion<O>,
+    moved: Option<O>,
+    seen: SeenVersion<O>,
+}
+
+impl<K: Eq + Hash, O: Clone> Session<K, O> {
+    /// Returns the guarantee that an operation violates if it follows all that are remembered.
+    pub fn check(&self, key: &K, step: SessionStep, operation: &O) -> Option<SessionViolation<O>> {
+        // A write has to be newer than all that the session has seen of any key. A read must only not go back on its
+        // own key.
+        let before = match step {
+            SessionStep::Write(version) => self.top.as_ref().filter(|before| version <= before.version)?,
+            SessionStep::Read(version) => self.newest.get(key).filter(|before| version < before.version)?,
+            SessionStep::Other => return None,
+        };
+
+        let seen = SeenVersion::of(step, operation.clone()).ok()?;
+        let guarantee = match (before.is_write, seen.is_write) {
+            (false, false) => "monotonic reads",
+            (true, false) => "read your writes",
+            (true, true) => "monotonic writes",
+            (false, true) => "writes follow reads",
+        };
+        Some(SessionViolation { guarantee, before: before.clone(), moved: self.moved.clone(), seen })
+    }
+
+    /// Adds an operation to the past of the session.
+    pub fn remember(&mut self, key: K, step: SessionStep, operation: O) {
+        let seen = match SeenVersion::of(step, operation) {
+            Ok(seen) => seen,
+            Err(other) => {
+                self.moved = Some(other);
+                return;
+            }
+        };
+
+        let version = seen.version;
+        if self.top.as_ref().is_none_or(|top| top.version < version) {
+            self.top = Some(seen.clone());
+        }
+
+        let newest = self.newest.entry(key).or_insert_with(|| seen.clone());
+        if newest.version < version {
+            *newest = seen;
+        }
+    }
+
+    /// Returns the number of keys and operations that it remembers.
+    pub fn remembers(&self) -> usize {
+        self.newest.len() + usize::from(self.moved.is_some())
+    }
+}
+
+impl<O> SessionViolation<O> {
+    fn name(&self) -> ViolationName {
+        match (self.before.is_write, self.seen.is_write) {
+            (false, false) | (true, true) => ViolationName::Anomaly(self.guarantee),
+            // These two were released without a name.
+            (true, false) => ViolationName::Detail("violation of read-your-writes"),
+            (false, true) => ViolationName::Detail("violation of writes-follow-reads"),
+        }
+    }
+
+    /// Builds the counterexample: the two operations, and a change of server between them.
+    pub fn witness<'o>(&'o self, operation: impl Fn(&'o O) -> Operation<'o>) -> Witness {
+        let SessionViolation { guarantee, before, moved, seen } = self;
+        let first = operation(&before.operation);
+        let then = operation(&seen.operation);
+        let moved = moved.as_ref().map(operation).filter(|moved| moved.call > first.call);
+        let earlier = before.describe(&first);
+        let later = seen.describe(&then);
+        let mut reason = format!("{guarantee}: process {} {earlier}, and then {later}", then.process());
+
+        if let Some(moved) = moved {
+            let to = moved.completion.map_or(&Value::Null, |completion| &completion.value);
+            reason.push_str(&format!("; between the two it did `{}` ({}): {to}", moved.f(), moved.events()));
+        }
+
+        let key = then.key().filter(|_| !seen.is_write);
+        Witness::of(key, reason, [Some(first), moved, Some(then)].into_iter().flatten())
+    }
+}
+
+impl<O> SeenVersion<O> {
+    fn describe(&self, operation: &Operation<'_>) -> String {
+        let value = operation.completion.map_or(&Value::Null, |completion| &completion.value);
+        let did = if self.is_write { "wrote" } else { "read" };
+        let events = operation.events();
+        if self.version == NOTHING {
+            return format!("{did} nothing ({events})");
+        }
+
+        format!("{did} {value} of version {:#x} ({events})", self.version)
+    }
+}
