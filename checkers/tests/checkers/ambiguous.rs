@@ -88,6 +88,7 @@ fn a_status_is_not_taken_for_an_answer_because_it_was_written() {
         ("counter", &["add,200,201", "add,5,201", "read,205,200"][..]),
         ("counter", &["add,200,", "read,0,200"]),
         ("register", &["write,7,201", "write,200,201", "read,,200"]),
+        ("register", &["read,,", "write,200,201", "read,9,200"]),
         ("queue", &["dequeue,,404", "enqueue,200,", "dequeue,200,200"]),
     ] {
         let said = said("f,value,result", rows, Some(model), json!({}));

@@ -134,6 +134,7 @@ impl OperationLog {
         let mut all_results = Cells::default();
 
         let mut reads_have_codes = true;
+        let mut has_two_numbers = false;
         let mut has_conflict = false;
         let mut has_like_types = false;
         let mut is_remark_on_writes = false;
@@ -148,7 +149,8 @@ impl OperationLog {
             if row.may_answer_in_value() {
                 values.push(&row.value, &written);
                 results.push(&row.result, &written);
-                reads_have_codes &= is_http_code(&row.result);
+                reads_have_codes &= row.result.is_null() || is_http_code(&row.result);
+                has_two_numbers |= row.value.is_number() && row.result.is_number();
                 has_conflict |= !is_call_of(&row.value, &row.result);
                 has_like_types |= row.result.is_null() || discriminant(&row.value) == discriminant(&row.result);
             } else if row.action.is_some_and(Action::takes_data) {
@@ -171,7 +173,7 @@ impl OperationLog {
         }
 
         // An update may write 200 by chance, so finding that number does not prove that the codes are answers.
-        if reads_have_codes && (has_only_statuses || has_like_types) {
+        if reads_have_codes && (has_only_statuses || has_two_numbers) {
             return AnswerColumn::Either;
         }
         if !has_conflict {
