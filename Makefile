@@ -285,7 +285,7 @@ etcd3-source: python
 lint: fmt clippy alone lean doc ruff mypy
 
 # With the test that `grudge init` writes.
-PYTHON_PACKAGE := harness/python/grudge harness/testbed/src/system/compose/plan.py
+PYTHON_PACKAGE := harness/python/grudge harness/testbed/system/src/compose/plan.py
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Asks the registries for the files of releases and their checksums.
 
-    resolve.py                    completes testbed/src/packages/pins.toml for the releases of the museum
+    resolve.py                    completes testbed/packages/src/pins.toml for the releases of the museum
     resolve.py SYSTEM@VERSION ... prints the pins of these releases; SYSTEM is built in, or the path of a file
 
 It needs micromamba, uv, apt-get and npm, each for the packages of its registry. To pin a package anew, remove its entry.
@@ -23,7 +23,7 @@ from urllib.parse import unquote
 
 HARNESS = Path(__file__).resolve().parents[1]
 SYSTEMS = HARNESS.parent / "nodes" / "systems"
-PINS = HARNESS / "testbed" / "src" / "packages" / "pins.toml"
+PINS = HARNESS / "testbed" / "packages" / "src" / "pins.toml"
 
 HEADER = "# The files of the museum's releases, by package. `harness/pins/resolve.py` writes this file.\n"
 

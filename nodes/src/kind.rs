@@ -1,5 +1,6 @@
 //! The code of each kind of replica, as far as this build contains it.
 
+pub use grudge_nodes_catalog::{LeftOut, check_compiled};
 pub use grudge_nodes_core::kind::ReplicaKind;
 use grudge_nodes_core::kind::Visit;
 #[cfg(feature = "replicas")]
@@ -17,24 +18,16 @@ pub trait ReplicaVisitor: Sized {
 
     /// Runs the key-value store with the etcd API, on this log.
     fn etcd<L: ReplicatedLog>(self) -> Self::Output {
-        panic!("{}", LeftOut { kind: ReplicaKind::Raft, feature: "replicas" })
+        panic!("{}", LeftOut(ReplicaKind::Raft))
     }
 
     /// Runs the tree of znodes with the ZooKeeper protocol.
     fn zookeeper(self) -> Self::Output {
-        panic!("{}", LeftOut { kind: ReplicaKind::Zab, feature: "zab" })
+        panic!("{}", LeftOut(ReplicaKind::Zab))
     }
 
     /// Runs a service with an HTTP API.
     fn http(self, launcher: Launcher) -> Self::Output;
-}
-
-/// A built-in replica that this build does not contain.
-#[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("this build lacks the replica `{}`: build it with the feature `{feature}` of the crate `grudge`", kind.name())]
-pub struct LeftOut {
-    kind: ReplicaKind,
-    feature: &'static str,
 }
 
 /// Stands for the code in this crate, so that it may implement [`Visit`].
@@ -44,17 +37,6 @@ pub struct Compiled;
 
 macro_rules! code {
     ($($Kind:ident => $api:ident $(<$Log:ty>)? $(($launcher:expr))? if $feature:literal;)*) => {
-        /// Checks that this build contains a replica. [`ReplicaKind::visit`] panics for one that it does not contain.
-        ///
-        /// # Errors
-        /// Its feature is off.
-        pub fn check_compiled(kind: ReplicaKind) -> Result<(), LeftOut> {
-            match kind {
-                $(ReplicaKind::$Kind if !cfg!(feature = $feature) => Err(LeftOut { kind, feature: $feature }),)*
-                _ => Ok(()),
-            }
-        }
-
         impl<V: ReplicaVisitor> Visit<Compiled, V> for ReplicaKind {
             type Output = V::Output;
 
@@ -64,7 +46,7 @@ macro_rules! code {
                         #[cfg(feature = $feature)]
                         ReplicaKind::$Kind => visitor.$api$(::<$Log>)?($($launcher)?),
                         #[cfg(not(feature = $feature))]
-                        ReplicaKind::$Kind => panic!("{}", LeftOut { kind: self, feature: $feature }),
+                        ReplicaKind::$Kind => panic!("{}", LeftOut(self)),
                     )*
                     ReplicaKind::Own(index) => visitor.http(own_replicas::launcher(index)),
                 }

@@ -19,10 +19,10 @@ pub mod command;
 pub mod fuzzing;
 pub mod kind;
 mod released_paths;
-pub mod systems;
 #[cfg(all(test, feature = "replicas"))]
 mod tests;
 
+pub use grudge_nodes_catalog as systems;
 pub use grudge_nodes_core::{own_replicas, replica, runtime, service, storage};
 #[doc(hidden)]
 pub use released_paths::*;

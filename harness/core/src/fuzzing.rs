@@ -9,6 +9,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::FutureExt;
+use grudge_campaign::hunt::scenario::BugScenario;
+use grudge_campaign::suite::Suite;
+use grudge_cli as cli;
 use grudge_linux::clock;
 use grudge_linux::net::ExemptConnection;
 use grudge_linux::net::packet_probe::{self, BurstArrivals};
@@ -22,10 +25,6 @@ use grudge_testbed::nemesis::{FaultSelector, Schedule};
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::{NodeContext, System};
 use serde::de::DeserializeOwned;
-
-use crate::campaign::hunt::scenario::BugScenario;
-use crate::campaign::suite::Suite;
-use crate::cli;
 
 /// Parses a test file, with or without a script. It must survive a round trip.
 pub fn test_file(bytes: &[u8]) {

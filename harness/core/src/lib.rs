@@ -1,27 +1,14 @@
 //! Grudge's runs, campaigns and commands, with the same interface as the crate `grudge` and no feature on.
 //!
 //! A program that wants a short build depends on this crate under the name `grudge`, and turns on what it needs.
-// Some code serves only what a feature adds.
-#![cfg_attr(not(all(feature = "hosts", feature = "replicas", feature = "serve")), allow(dead_code, unused_imports))]
 
-// The folders are layers, each of which uses only those before it in ARCHITECTURE.md. They are public for the tests and
-// benchmarks of this workspace and for programs that used them, and are not meant for new ones.
 mod api;
-#[doc(hidden)]
-pub mod campaign;
-mod catalog;
-#[doc(hidden)]
-pub mod cli;
 #[cfg(all(feature = "clocks", feature = "hosts"))]
 #[doc(hidden)]
 pub mod fuzzing;
-mod lab;
-#[doc(hidden)]
-pub mod run;
-#[cfg(test)]
-#[path = "../../tests/support/schema.rs"]
-mod schema;
 
+// These are public for the tests and benchmarks of this workspace and for programs that used them, and are not meant for
+// new ones.
 #[doc(hidden)]
 pub use api::become_harness_if_asked;
 pub use api::{Campaign, CampaignFailure, Harness, TestRun, explore, simulate, sweep, test};
@@ -47,5 +34,7 @@ pub use grudge_workloads::{
     plan::{Call, Dice, Gen, Model, Objects, Plan},
     workload::{Behaviour, Options, Setup, WorkloadInfo as Workload},
 };
+#[doc(hidden)]
+pub use {grudge_campaign as campaign, grudge_cli as cli, grudge_run as run};
 #[doc(no_inline)]
 pub use {serde_json, tokio};

@@ -1,21 +1,18 @@
-//! What a test of Grudge is, and what it runs on: systems, clusters, faults, and the folders of runs.
+//! What a test of Grudge is: its [options](spec), with the [findings](finding) that it may expect.
 //!
-//! This crate is a part of `grudge`, and is not meant to be used by itself. Its folders are layers, each of which uses
-//! only those before it in `ARCHITECTURE.md`.
+//! This crate is a part of `grudge`, and is not meant to be used by itself. It also gathers the crates in the folders beside
+//! it, on which a test runs.
 #![allow(missing_docs, reason = "most items are public only for the other crates of the harness")]
-// Some code serves only what a feature adds.
-#![cfg_attr(not(feature = "hosts"), allow(dead_code, unused_imports))]
 
-pub mod cluster;
-pub mod console;
-pub mod fault;
 pub mod finding;
-pub mod host;
-pub mod nemesis;
-pub mod packages;
 #[cfg(test)]
-#[path = "../tests/schema/mod.rs"]
 mod schema;
 pub mod spec;
-pub mod store;
-pub mod system;
+
+pub use grudge_cluster::{cluster, fault};
+pub use grudge_console as console;
+pub use grudge_host as host;
+pub use grudge_nemesis as nemesis;
+pub use grudge_packages as packages;
+pub use grudge_store as store;
+pub use grudge_system as system;

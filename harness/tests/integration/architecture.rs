@@ -212,7 +212,7 @@ fn no_campaign_names_a_world() {
 
     // The functions of earlier releases each stand for one world.
     let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/released.rs");
-    for file in rust_files(&root().join("harness/core/src/campaign")).into_iter().filter(|file| !is_exempt(file)) {
+    for file in rust_files(&root().join("harness/core/campaign/src")).into_iter().filter(|file| !is_exempt(file)) {
         let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
 

@@ -3,7 +3,7 @@
 #[path = "../../../../harness/tests/support/schema.rs"]
 mod support;
 
-pub(crate) use support::Words;
+pub(crate) use support::words::Words;
 
 use crate::log::Mapping;
 

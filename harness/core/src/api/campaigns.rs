@@ -4,14 +4,14 @@ use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use grudge_campaign::explore::LeftOut;
+use grudge_campaign::series::SweepSummary;
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::small_test;
 use grudge_workloads::client::own::Error;
 use serde::Deserialize;
 
 use super::embedded::{Call, TestRun};
-use crate::campaign::explore::LeftOut;
-use crate::campaign::series::SweepSummary;
 
 /// The result of a sweep or a search. It is displayed with the summary of one run for each failure.
 #[derive(Clone, Debug)]

@@ -3,18 +3,17 @@
 //! A run needs a process of its own, which has one thread at first and starts itself again for its helpers. So a test
 //! starts its own binary with a mark in the environment, at which that becomes the harness.
 
-use std::env;
 use std::ffi::OsStr;
-use std::fmt;
-use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{LazyLock, OnceLock};
+use std::{env, fmt, fs};
 
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Results, terminal};
+use grudge_run::subprocess;
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::store::RunFolder;
 use grudge_workloads::client::own::Error;
@@ -22,7 +21,6 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::Harness;
-use crate::run::subprocess;
 
 /// The variable with the name of the test binary that shall be the harness.
 const MARK: &str = "GRUDGE_TEST_BINARY";

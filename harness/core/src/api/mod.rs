@@ -6,6 +6,9 @@ mod embedded;
 use std::env;
 use std::process::ExitCode;
 
+pub use campaigns::{Campaign, CampaignFailure, explore, sweep};
+pub use embedded::{TestRun, become_harness_if_asked, simulate, test};
+use grudge_cli as cli;
 use grudge_nodes::kind::ReplicaKind;
 use grudge_nodes::own_replicas::OwnReplica;
 use grudge_nodes::service::own::Replica;
@@ -19,10 +22,6 @@ use grudge_testbed::system::own_fault::{self, Fault, OwnFault};
 use grudge_workloads::client::own::{Client, OwnProtocol};
 use grudge_workloads::registry::{self, Protocol};
 use grudge_workloads::workload::WorkloadInfo;
-
-use crate::cli;
-pub use campaigns::{Campaign, CampaignFailure, explore, sweep};
-pub use embedded::{TestRun, become_harness_if_asked, simulate, test};
 
 /// Grudge, with the additions of a program. [`main!`](crate::main) makes the program of it.
 #[derive(Default)]

@@ -16,12 +16,11 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+pub use check_id::CheckId;
 use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::verdict::Verdict;
 use grudge_workloads::check::{CheckRecord, FailureClass};
 use serde::{Deserialize, Serialize};
-
-pub use check_id::CheckId;
 pub use set::Findings;
 
 /// What stands between the parts of a name.
@@ -39,7 +38,7 @@ const ALIASES: [(&str, &str); 2] = [
 
 /// A failed check, with what it has found. Two are equal if their names are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "String"))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct Finding {
     check: CheckId,

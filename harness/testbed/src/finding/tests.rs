@@ -134,7 +134,7 @@ fn the_vocabulary_has_the_anomalies_that_the_sources_spell_out() {
     let listed: Vec<&str> = FAMILIES.iter().flat_map(|family| family.anomalies).copied().collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
 
-    for folder in ["checkers/src", "workloads/src", "harness/core/src/run"] {
+    for folder in ["checkers/src", "checkers/*/src", "workloads/src", "harness/core/run/src"] {
         for file in glob::glob(&format!("{}/**/*.rs", root.join(folder).display())).expect("a pattern").flatten() {
             let source = std::fs::read_to_string(&file).expect("a source file");
             let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();

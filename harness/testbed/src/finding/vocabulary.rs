@@ -4,10 +4,10 @@ use grudge_checkers::checker::Checker;
 use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::ladder::Level;
 use grudge_checkers::transactions::{Class, Isolation};
+use grudge_store::bundled;
 use grudge_workloads::check::{Check, FailedAssertion};
 
 use super::{ALIASES, CheckId, Finding, begins_with, is_unnamed};
-use crate::store::bundled;
 
 /// Checks whose findings are named by the words of the system under test.
 const OPEN: [&str; 4] = ["liveness", "replicas", "assertions", FailedAssertion::CHECK];

@@ -3,14 +3,13 @@
 use std::str::FromStr;
 
 use clap::Args;
+use grudge_console::heading;
+use grudge_system::{ParameterValue, ParameterValues};
 use serde::Deserialize;
-
-use crate::console::heading;
-use crate::system::{ParameterValue, ParameterValues};
 
 // A command line repeats `--set`, and a file has a table. Clap would show a doc comment as the help of the command.
 #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "ParameterValues"))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "ParameterValues"))]
 #[serde(from = "ParameterValues")]
 pub struct Assignments {
     /// Choose the value of a parameter of the system (see `grudge list parameters`); can be repeated

@@ -5,15 +5,15 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use grudge_console::names::quoted;
+use grudge_store::bundled::{self, BundledFile, BundledKind, ROW_FILE, ROW_TEST_FILE};
+use grudge_store::table;
+use grudge_system::{LinePattern, Version};
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
 use super::{Overrides, TestSpec};
-use crate::console::names::quoted;
 use crate::finding::Finding;
-use crate::store::bundled::{self, BundledFile, BundledKind, ROW_FILE, ROW_TEST_FILE};
-use crate::store::table;
-use crate::system::{LinePattern, Version};
 
 /// The option that makes the control of the test of a planted bug.
 const WITHOUT_BUGS: &str = "--without-bugs";
@@ -53,7 +53,7 @@ pub enum ExhibitKind {
 
 /// An issue, an analysis or a page of a manual.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PublicReport {
     /// Its name, with its number if it has one.

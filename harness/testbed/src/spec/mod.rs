@@ -21,30 +21,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use grudge_nodes::kind::ReplicaKind;
+pub use assignments::Assignments;
+use grudge_cluster::fault::{self, BackendKind, FaultKind, Preparation};
+use grudge_console::exit::Failure;
+use grudge_console::names::counted;
+use grudge_nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
+use grudge_nodes_core::kind::ReplicaKind;
+use grudge_store as store;
+use grudge_store::bundled::{self, BundledFile};
+use grudge_system::{System, SystemError, SystemRef};
 use grudge_workloads::client::{ClientOption, ClientOptions, Program};
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::generator::{Overtime, Rhythm};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload, WorkloadInfo};
 use jiff::SignedDuration;
-
-use crate::console::exit::Failure;
-use crate::console::names::counted;
-use crate::fault::{self, BackendKind, FaultKind, Preparation};
-use crate::finding::Finding;
-use crate::nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
-use crate::store;
-use crate::store::bundled::{self, BundledFile};
-use crate::system::{System, SystemError, SystemRef};
-
-pub use assignments::Assignments;
-pub use options::TestSpec;
-pub use options::{Overrides, Rate, USUAL_TIMEOUT};
+pub use options::{Overrides, Rate, TestSpec, USUAL_TIMEOUT};
 pub use resolved::ResolvedTest;
 pub use system_file::{open_system, warn_of_mistakes};
 pub use test_file::TestFile;
 
+use crate::finding::Finding;
 #[doc(hidden)]
 pub use crate::finding::Finding as FindingName;
 
@@ -250,13 +247,8 @@ impl TestSpec {
     }
 }
 
-impl BundledFile {
-    /// Parses the test that a script describes. `{here}` stays in it: it stands for the folder into which the test is
-    /// [written](bundled::lay_clients).
-    ///
-    /// # Errors
-    /// The script is invalid; a test checks that no bundled one is.
-    pub fn test(&self) -> Result<TestSpec, Failure> {
+impl bundled::Describes<TestSpec> for BundledFile {
+    fn parse(&self) -> Result<TestSpec, Failure> {
         Ok(TestFile::from_text(Path::new(self.name), self.text, None)?.spec)
     }
 }

@@ -12,7 +12,15 @@ use std::str::FromStr;
 
 use clap::Args;
 use grudge_checkers::transactions::Isolation;
-use grudge_nodes::replica::bugs::Bug;
+use grudge_cluster::fault::BackendKind;
+use grudge_console::exit::Failure;
+use grudge_console::heading;
+use grudge_console::names::{quoted, value_name};
+use grudge_nemesis::{FaultSelector, FaultSet, Step, TimeRange, unrolled};
+use grudge_nodes_core::replica::bugs::Bug;
+#[cfg(feature = "schema")]
+use grudge_store::schema;
+use grudge_system::{ParameterValues, SystemRef, Version};
 use grudge_workloads::client::{ClientOptions, SqlIsolation};
 use grudge_workloads::workload::MaxLoss;
 use jiff::SignedDuration;
@@ -21,15 +29,7 @@ use serde::{Deserialize, Serialize};
 use super::assignments::Assignments;
 use super::require::Require;
 use super::{fresh_seed, parse_duration};
-use crate::console::exit::Failure;
-use crate::console::heading;
-use crate::console::names::{quoted, value_name};
-use crate::fault::BackendKind;
 use crate::finding::Finding;
-use crate::nemesis::{FaultSelector, FaultSet, Step, TimeRange, unrolled};
-#[cfg(test)]
-use crate::store::schema;
-use crate::system::{ParameterValues, SystemRef, Version};
 
 /// The minimum of the default number of workers: fewer seldom access a key concurrently.
 const MIN_DEFAULT_WORKERS: usize = 6;
@@ -46,7 +46,7 @@ const MAX_DURATION: SignedDuration = SignedDuration::from_hours(24 * 30);
 
 /// A resolved test, as `test.toml` holds it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct TestSpec {
     /// A built-in system or a path relative to this file, optionally with `@VERSION`, or a table with a system's keys.
@@ -66,18 +66,18 @@ pub struct TestSpec {
     pub workload: String,
     /// The level that transactions ask for; serializable if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<SqlIsolation>>"))]
     pub isolation: Option<SqlIsolation>,
     /// The level that transactions have to satisfy; the one that their isolation promises if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<grudge_system::level_schema::Level>"))]
     pub consistency: Option<Isolation>,
     /// Set if clients make the planted mistake of their recipe.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub misuse: bool,
     /// The acknowledged writes that a fault may take away; none if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub max_loss: Option<MaxLoss>,
     /// The least size of a stored value in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -121,7 +121,7 @@ pub struct TestSpec {
     pub first_leader: Option<String>,
     /// Enabled planted bugs.
     #[serde(default)]
-    #[cfg_attr(test, schemars(with = "Vec<schema::OpenWords<Bug>>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<schema::OpenWords<Bug>>"))]
     pub bugs: Vec<Bug>,
     /// Number of nodes. A file may omit it, see [`TestSpec::parse`].
     #[serde(default)]
@@ -181,7 +181,7 @@ pub struct TestSpec {
 ///
 /// The fields are in the order in which an error lists the keys, and `display_order` is that of the help text.
 #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "struct Settings")]
 pub struct Overrides {
     /// Number of nodes, 1 to 64 [default: the system's own, mostly 5, or the number of hosts]
@@ -226,12 +226,12 @@ pub struct Overrides {
     /// The isolation level that transactions ask for: read-uncommitted, read-committed, repeatable-read, snapshot or
     /// serializable [default: the system's own, mostly serializable]
     #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD, display_order = 2)]
-    #[cfg_attr(test, schemars(with = "Option<schema::Words<SqlIsolation>>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<SqlIsolation>>"))]
     pub isolation: Option<SqlIsolation>,
     /// The level that transactions are checked against, such as strict-serializable [default: what --isolation
     /// promises]
     #[arg(long, value_name = "LEVEL", help_heading = heading::LOAD, display_order = 3)]
-    #[cfg_attr(test, schemars(with = "Option<schema::Level>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<grudge_system::level_schema::Level>"))]
     pub consistency: Option<Isolation>,
     /// Let the clients of a recipe make its planted mistake (see `grudge list workloads`)
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
@@ -240,7 +240,7 @@ pub struct Overrides {
     /// Allow the loss of writes that were acknowledged at most so long before a fault, as in 2s, or of `any` [default:
     /// no write may be lost]
     #[arg(long, value_name = "T", help_heading = heading::LOAD, display_order = 12)]
-    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub max_loss: Option<MaxLoss>,
 
     /// Pad each stored value to so many bytes, at most 80000
@@ -284,7 +284,7 @@ pub struct Overrides {
     pub require: Option<Require>,
     /// Enable a planted bug in the nodes of a built-in replica (see `grudge list bugs`); can be repeated
     #[arg(long = "bug", value_name = "B", hide_possible_values = true, help_heading = heading::SYSTEM)]
-    #[cfg_attr(test, schemars(with = "Option<Vec<schema::OpenWords<Bug>>>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<schema::OpenWords<Bug>>>"))]
     pub bugs: Option<Vec<Bug>>,
     /// Run this release of the system, which is installed if necessary; the same as SYSTEM@VERSION
     #[arg(long, value_name = "VERSION", help_heading = heading::SYSTEM)]
@@ -681,7 +681,7 @@ pub(super) fn default_concurrency(nodes: usize) -> usize {
 
 /// A rate as users write it: a number of operations per second, or `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged, expecting = "`rate` is a number of operations per second, or \"max\"")]
 pub enum Rate {
     PerSecond(f64),
@@ -690,7 +690,7 @@ pub enum Rate {
 
 /// The word `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Max {
     Max,

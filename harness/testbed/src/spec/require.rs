@@ -6,16 +6,15 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, History, Kind, Process};
+use grudge_console::names::counted;
+use grudge_nemesis::{FaultPeriod, FaultTimes};
 use grudge_workloads::operation::Declarations;
 use grudge_workloads::registry;
 use serde::{Deserialize, Serialize};
 
-use crate::console::names::counted;
-use crate::nemesis::{FaultPeriod, FaultTimes};
-
 /// The minimum activity for a verdict of `valid`: `[require]` in a test file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Require {
     /// Number of operations that succeeded.
@@ -166,10 +165,10 @@ pub fn is_update(f: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use grudge_cluster::fault::{Fault, KillFault, Targets};
     use grudge_workloads::operation::Declaration;
 
     use super::*;
-    use crate::fault::{Fault, KillFault, Targets};
 
     /// Builds a history with one operation each second, with its name and outcome.
     fn history(calls: impl IntoIterator<Item = (&'static str, Kind)>) -> History {

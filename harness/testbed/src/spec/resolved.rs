@@ -2,15 +2,15 @@
 
 use std::borrow::Cow;
 
-use grudge_nodes::kind::ReplicaKind;
+use grudge_cluster::fault::{self, BackendKind, Fault, PartitionFault, PartitionShape};
+use grudge_console::exit::Failure;
+use grudge_nemesis::episodes::Outline;
+use grudge_nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step};
+use grudge_nodes_core::kind::ReplicaKind;
+use grudge_system::{Release, System, SystemError, own_fault};
 use grudge_workloads::workload::Workload;
 
 use super::{TestSpec, to_std};
-use crate::console::exit::Failure;
-use crate::fault::{self, BackendKind, Fault, PartitionFault, PartitionShape};
-use crate::nemesis::episodes::Outline;
-use crate::nemesis::{FaultGenerator, FaultScheduler, FaultSelector, LeaderDiscovery, Step};
-use crate::system::{Release, System, SystemError, own_fault};
 
 /// A test whose system exists, and has the parameters and releases that the test chooses.
 pub struct ResolvedTest<'a> {

@@ -4,15 +4,15 @@ use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
+use grudge_cluster::fault::BackendKind;
+use grudge_console::exit::Failure;
+use grudge_nemesis::FaultSet;
+use grudge_system::{self as system, Origin, SystemRef};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::DeValue;
 
 use super::options::{TestSpec, default_concurrency};
-use crate::console::exit::Failure;
-use crate::fault::BackendKind;
-use crate::nemesis::FaultSet;
-use crate::system::{self, Origin, SystemRef};
 
 /// A test as its file describes it.
 #[derive(Clone, Debug)]

@@ -1,9 +1,9 @@
-use grudge_nodes::replica::bugs::Bug;
-use grudge_nodes::systems;
+use grudge_nemesis::Step;
+use grudge_nodes_catalog as systems;
+use grudge_nodes_core::replica::bugs::Bug;
+use grudge_store::bundled::BundledKind;
 
 use super::*;
-use crate::nemesis::Step;
-use crate::store::bundled::BundledKind;
 
 /// Returns a small test that needs no cluster.
 pub(crate) fn example() -> TestSpec {

@@ -1,0 +1,50 @@
+//! Explains a violation: what had to happen for it.
+//!
+//! In every world, those are the faults without which it does not come back ([`needs`]). In one that can branch, they are
+//! also the events after which it could no longer be avoided ([`odds`]).
+
+mod event;
+mod experiments;
+mod needs;
+pub(super) mod odds;
+mod reproduction;
+mod subsets;
+mod wrong_step;
+
+use std::path::Path;
+
+use grudge_lab::{Budget, Lab};
+use grudge_reports::explanation::Explanation;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::nemesis::Schedule;
+use grudge_testbed::spec::TestSpec;
+
+use super::symptom::Symptom;
+
+/// What is to be explained, and the means for it.
+pub struct Inquiry<'a> {
+    pub symptom: &'a Symptom,
+    /// The runs that have to pass without a fault, at least.
+    pub tries: u32,
+    pub lab: &'a mut Lab,
+    pub budget: Budget,
+    /// The folder of the run, which gets the test with the faults that are needed.
+    pub folder: &'a Path,
+}
+
+/// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
+pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Explanation>, Failure> {
+    if !inquiry.lab.abilities().can_branch {
+        return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
+    }
+
+    // Either search could use up all the time, so the first gets at most half of it.
+    let Inquiry { symptom, lab, budget, .. } = inquiry;
+    let half = Budget::of(budget.left() / 2);
+    let needs = needs::of_run(spec, schedule, Inquiry { lab: &mut *lab, budget: half, ..inquiry })?;
+
+    Ok(match odds::of_test(spec, symptom, lab, budget)? {
+        Some(Explanation::Odds { curves, wrong_step, .. }) => Some(Explanation::Odds { curves, wrong_step, needs }),
+        _ => needs.map(Explanation::Needs),
+    })
+}

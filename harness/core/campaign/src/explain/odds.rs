@@ -1,0 +1,194 @@
+//! The probability of a violation over the time of a run that can branch, and the event at which it jumps.
+//!
+//! The run is repeated exactly up to a moment, a [`Remedy`] is applied, and it is continued many times with other
+//! delays, losses and effects of crashes. The share that still ends in the violation is its probability at that moment.
+//! The steepest part of that curve is then halved until it is a single event.
+//!
+//! Once the end of the faults no longer helps, they have done their part. Once a restart of all nodes no longer helps,
+//! the damage has reached a disk or a client, which is mostly nearer to the faulty step.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use grudge_lab::{Branch, Budget, Job, Lab, Study};
+use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::nemesis::schedule::RecordedFault;
+use grudge_testbed::spec::{self, TestSpec};
+
+use super::event::{self, Course};
+use super::wrong_step;
+use crate::symptom::Symptom;
+
+/// The continuations of each moment.
+const CONTINUATIONS: u64 = 12;
+/// The number of equal parts into which the run is first divided.
+const PARTS: u32 = 12;
+/// The time after the main phase in which a cluster still recovers from its last faults.
+const AFTERMATH: Duration = Duration::from_secs(2);
+
+/// A curve of a run, as far as it is known.
+struct Sampler<'a> {
+    spec: &'a TestSpec,
+    symptom: &'a Symptom,
+    remedy: Remedy,
+    lab: &'a mut Lab,
+    budget: Budget,
+    /// The times at which anything happens, in order.
+    times: &'a [Duration],
+    /// The continuations of some of these, by index.
+    points: BTreeMap<usize, Tries>,
+}
+
+/// Explains the symptom of a test. Returns none if the time ends first, or the test does not show it.
+pub(crate) fn of_test(
+    spec: &TestSpec,
+    symptom: &Symptom,
+    lab: &mut Lab,
+    budget: Budget,
+) -> Result<Option<Explanation>, Failure> {
+    let study = Study { keeps_activity: true, ..Study::default() };
+    let mut trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
+    if !symptom.is_among(&Symptom::of_trial(&trial)) {
+        return Ok(None);
+    }
+
+    let run = Course::of(&mut trial, Duration::ZERO)?;
+
+    let of_faults = run.schedule.faults.iter().flat_map(|fault| [Some(fault.start), fault.stop]).flatten();
+    let of_nodes = run.activity.iter().map(|activity| activity.at);
+    let mut times: Vec<Duration> = of_faults.map(event::time).chain(of_nodes).chain([Duration::ZERO]).collect();
+    times.sort_unstable();
+    times.dedup();
+
+    let mut curves = Vec::new();
+    for remedy in [Remedy::Restart, Remedy::Heal] {
+        let sampler = Sampler { spec, symptom, remedy, lab, budget, times: &times, points: BTreeMap::new() };
+        curves.extend(sampler.into_curve(&run)?);
+    }
+
+    curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
+
+    // An answer that only shows damage which no restart could have undone any more is not to blame.
+    let damage = curves.iter().find(|curve| Significance::of(curve, spec, &run) == Significance::Damage);
+    let damage = damage.and_then(|curve| curve.jump.as_ref()).filter(|jump| is_steep(jump));
+    let answer = wrong_step::by_answer(&trial, symptom, &run);
+    let answer = answer.filter(|step| damage.is_none_or(|jump| step.seconds <= jump.seconds));
+
+    let wrong_step = wrong_step::by_invariant(spec, lab)?.or(answer);
+    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step, needs: None }))
+}
+
+/// Returns true if most continuations turn from passing to failing at one event.
+fn is_steep(jump: &Jump) -> bool {
+    u64::from(jump.after.failed - jump.before.failed) > CONTINUATIONS / 2
+}
+
+/// How much the jump of a curve tells, the least first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Significance {
+    /// There is none, or only the final reads make it: the damage was in the nodes' memory all the time.
+    None,
+    /// The faults have done their part.
+    Faults,
+    /// The damage has reached a disk or a client.
+    Damage,
+    /// A node's reaction to a timeout has decided it, or a fault that has interrupted a node's work.
+    Step,
+}
+
+impl Significance {
+    fn of(curve: &Curve, spec: &TestSpec, run: &Course) -> Significance {
+        let Some(jump) = &curve.jump else { return Significance::None };
+        let at = event::time(jump.seconds);
+
+        let faults = &run.schedule.faults;
+        let interrupts = |fault: &RecordedFault| fault.here.is_some() && event::time(fault.start) == at;
+
+        match curve.remedy {
+            Remedy::Heal if faults.iter().any(interrupts) => Significance::Step,
+            Remedy::Heal if is_steep(jump) && run.has_timeout_at(at) => Significance::Step,
+            Remedy::Heal => Significance::Faults,
+            // The test needs a fault, and the restart has served as one.
+            Remedy::Restart if faults.first().is_some_and(|first| at < event::time(first.start)) => Significance::None,
+            Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Significance::Damage,
+            Remedy::Restart => Significance::None,
+        }
+    }
+}
+
+impl Sampler<'_> {
+    /// Measures the curve. Returns none if the time ends first.
+    fn into_curve(mut self, run: &Course) -> Result<Option<Curve>, Failure> {
+        let Some(steepest) = self.steepest()? else { return Ok(None) };
+        let at = self.times[steepest];
+        let jump = self.rise(steepest).map(|(before, after)| Jump {
+            seconds: at.as_secs_f64(),
+            before,
+            after,
+            event: event::describe(run, at),
+        });
+
+        let odds = |(index, tries): (&usize, &Tries)| Odds { seconds: self.times[*index].as_secs_f64(), tries: *tries };
+        Ok(Some(Curve { remedy: self.remedy, points: self.points.iter().map(odds).collect(), jump }))
+    }
+
+    /// Returns the index of the event at which the probability rises most; none if the time ends first.
+    fn steepest(&mut self) -> Result<Option<usize>, Failure> {
+        let last = self.times.len() - 1;
+        let main = spec::to_std(self.spec.time).min(self.times[last]);
+        let grid = (0..=PARTS).map(|part| self.times.partition_point(|time| *time <= main * part / PARTS) - 1);
+
+        for index in grid.chain([last]).collect::<Vec<_>>() {
+            if !self.measure(index)? {
+                return Ok(None);
+            }
+        }
+
+        let indices: Vec<usize> = self.points.keys().copied().collect();
+        let steepest = indices.windows(2).rev().max_by_key(|pair| self.gain(pair[0], pair[1]));
+        let Some(&[mut low, mut high]) = steepest else { return Ok(Some(0)) };
+
+        while high - low > 1 {
+            let middle = low.midpoint(high);
+            if !self.measure(middle)? {
+                return Ok(None);
+            }
+            if self.gain(low, middle) >= self.gain(middle, high) { high = middle } else { low = middle }
+        }
+        Ok(Some(high))
+    }
+
+    /// Returns how many more continuations fail from one event than from an earlier one.
+    fn gain(&self, earlier: usize, later: usize) -> i64 {
+        i64::from(self.points[&later].failed) - i64::from(self.points[&earlier].failed)
+    }
+
+    /// Returns the tries just before an event and just after it, if more fail afterwards.
+    fn rise(&self, index: usize) -> Option<(Tries, Tries)> {
+        let before = index.checked_sub(1)?;
+        if self.gain(before, index) > 0 { Some((self.points[&before], self.points[&index])) } else { None }
+    }
+
+    /// Runs the continuations of an event. Returns false if the time ends first.
+    fn measure(&mut self, index: usize) -> Result<bool, Failure> {
+        if self.points.contains_key(&index) {
+            return Ok(true);
+        }
+
+        // Every moment has the same seeds, which steadies the curve.
+        let continuations = (0..CONTINUATIONS).map(|seed| {
+            let branch = Some(Branch { at: self.times[index], seed, restarts: self.remedy == Remedy::Restart });
+            Job { study: Study { branch, ..Study::default() }, ..Job::from(self.spec.clone()) }
+        });
+
+        let symptom = self.symptom;
+        let shows_symptom = |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial)));
+        let failures = self.lab.collect(continuations, self.budget, shows_symptom)?;
+
+        let is_complete = failures.len() as u64 == CONTINUATIONS;
+        self.points.insert(index, failures.into_iter().collect());
+        Ok(is_complete)
+    }
+}

@@ -1,0 +1,337 @@
+//! The search for defects that nobody has described.
+//!
+//! 1. It [measures](measure) the system, for the units in which faults are drawn.
+//! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](grudge_testbed::nemesis::episodes),
+//!    and those of the [tour] of all calls on files and types of messages.
+//! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
+//!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
+//!    [Feedback](feedback) gives more runs to what the code has seldom reached.
+//! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
+//!
+//! Nothing here knows a particular system or bug.
+
+mod actions;
+mod announcer;
+mod behaviour;
+mod chance;
+mod circumstances;
+mod corpus;
+mod coverage;
+mod defects;
+mod discovery;
+mod drawn_test;
+mod fallback;
+mod feedback;
+mod front_ends;
+mod functions;
+mod log_template;
+mod measure;
+mod measurements;
+mod occasions;
+mod planner;
+mod queue;
+mod real_runs;
+mod real_try;
+mod recording;
+mod recovery;
+mod report;
+mod scouts;
+mod search;
+mod snapshots;
+mod space;
+mod summary;
+mod timeline;
+mod tour;
+mod tour_point;
+mod workload_choice;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use corpus::Corpus;
+pub use fallback::Obstacle;
+pub use front_ends::AsPrograms;
+use front_ends::FrontEnds;
+use grudge_lab::{Budget, Folders, Lab};
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::{interrupt, program};
+use grudge_testbed::fault::BackendKind;
+use grudge_testbed::store;
+use jiff::Timestamp;
+use measure::{MissedElection, Survey};
+pub use planner::Mechanism;
+use planner::Planner;
+use real_try::RealTry;
+pub use report::SearchReport;
+use search::Search;
+use space::SearchSpace;
+pub use space::{LeftOut, SearchRequest};
+
+use super::suite::shard::Shard;
+use super::symptom::Symptom;
+
+/// A costly run takes at most one in so many parts of the budget, so that even a short search has several in a row.
+const LONGEST_RUN_PART: u32 = 4;
+/// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
+const SHRINKING_PART: u32 = 3;
+/// The number of a shard changes the bits of the seed from this one on, so that it repeats no shard of another night.
+const SHARD_SEED_SHIFT: u32 = 40;
+
+/// The settings of a search.
+pub struct Exploration<'a> {
+    pub backend: BackendKind,
+    /// Set if the caller has another world for a system that does not work in this one.
+    pub has_fallback: bool,
+    /// The request for the [programs](front_ends) of a system that is searched as state machines.
+    pub as_programs: Option<&'a AsPrograms>,
+    pub shard: Option<Shard>,
+    /// Further stores, whose corpora it begins with.
+    pub merge: &'a [PathBuf],
+    pub budget: Duration,
+    /// The most tests to draw.
+    pub runs: Option<u64>,
+    /// The number of runs at a time; as many as the machine carries if absent.
+    pub jobs: Option<usize>,
+    pub until_failure: bool,
+    /// The time for shrinking and explaining; a part of the budget if absent.
+    pub shrink: Option<Duration>,
+    pub without: &'a [Mechanism],
+    /// Set to neither read nor write the corpus of the store.
+    pub fresh: bool,
+    pub store: &'a Path,
+    pub on_progress: &'a dyn Fn(Progress<'_>),
+}
+
+/// The way in which a search has ended.
+pub enum SearchEnd {
+    Report(Box<SearchReport>),
+    /// The system does not work in its world, which has taken this much of the budget to show.
+    Obstacle {
+        obstacle: Obstacle,
+        took: Duration,
+    },
+}
+
+/// News of a search.
+pub enum Progress<'a> {
+    Measuring,
+    Searching { runs: u64, sites: usize, findings: usize },
+    Found { symptom: &'a Symptom, workload: &'a str },
+    Kept { run: &'a str },
+    TryingOnRealProcesses,
+    Shrinking { symptom: &'a Symptom },
+}
+
+/// What a search takes over from earlier ones.
+struct Earlier {
+    corpus: Corpus,
+    /// The file of the corpus, unless that is not kept.
+    corpus_file: Option<PathBuf>,
+    obstacle: Option<Obstacle>,
+}
+
+/// What a search has found out, before its discoveries are shrunk.
+struct Searched<'a> {
+    search: Search<'a>,
+    front_ends: Option<FrontEnds>,
+    real_tries: Vec<RealTry>,
+    /// The time that the measurements have taken.
+    measuring: Duration,
+    missed_election: Option<MissedElection>,
+    /// Set if this machine cannot inject a fault that the user has named.
+    lacks_named_fault: bool,
+}
+
+impl Exploration<'_> {
+    /// Searches, and writes the report to a new folder of the store. Ctrl-C ends it early.
+    ///
+    /// `obstacle` is that of the world that was tried first, if this is not it.
+    pub fn run(&self, request: SearchRequest, obstacle: Option<Obstacle>) -> Result<SearchEnd, Failure> {
+        let started = Timestamp::now();
+        let seed = request.base.seed;
+
+        let space = match SearchSpace::new(self.for_own_shard(request), self.backend) {
+            Err(refusal) if self.has_fallback => {
+                return Ok(SearchEnd::Obstacle { obstacle: Obstacle::new(&refusal.to_string()), took: Duration::ZERO });
+            }
+            space => space?,
+        };
+        install(&space)?;
+
+        let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
+        if let Some(reason) = &not_simulated {
+            tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
+            (self.on_progress)(Progress::Measuring);
+        }
+
+        let began = Instant::now();
+        let family = self.store.join(self.name(&space));
+        let folder = store::create_timestamped(&family, started)?;
+        let without = self.switched_off(&space);
+
+        let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
+        let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
+        let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
+
+        let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
+        let earlier = Earlier { corpus, corpus_file, obstacle };
+        let searched = match self.search(space, earlier, &mut lab, &folder, began)? {
+            Ok(searched) => searched,
+            Err(obstacle) => {
+                // The folder stays if it has a run that has failed.
+                drop(fs::remove_dir(&folder));
+                return Ok(SearchEnd::Obstacle { obstacle, took: began.elapsed() });
+            }
+        };
+
+        let seconds = began.elapsed().as_secs_f64();
+        let Search { planner, coverage, discoveries, budget, .. } = searched.search;
+
+        // With a finding near its end, the search takes longer than its budget.
+        let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
+        let mut defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
+
+        let mut front_ends = searched.front_ends;
+        defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
+        planner.functions.save(&folder)?;
+
+        let mut report = SearchReport {
+            system: planner.space.base().system.to_string(),
+            simulated: lab.abilities().repeats_exactly,
+            not_simulated,
+            real_tries: searched.real_tries,
+            shard: self.shard,
+            merged_corpora,
+            measuring_seconds: searched.measuring.as_secs_f64(),
+            started,
+            seed,
+            seconds,
+            side_by_side: lab.width(),
+            without,
+            interrupted: interrupt::requested(),
+            measurements: planner.log.medians(),
+            crash_points: planner.tour.crash_points(),
+            message_faults: planner.tour.messages(),
+            missed_election: searched.missed_election,
+            outlook: coverage.outlook(&planner),
+            coverage,
+            defects,
+            front_ends,
+            folder: store::relative(&folder),
+            doubt: None,
+        };
+        report.doubt = report.find_doubt(searched.lacks_named_fault);
+        report.save(&folder)?;
+        Ok(SearchEnd::Report(Box::new(report)))
+    }
+
+    /// Returns the time for drawn tests once so much has gone into preparing for them. It is at least half of the
+    /// budget: a slow system, or a world that gives up late, must not cost a short search all its runs.
+    pub fn budget_after(&self, spent: Duration) -> Duration {
+        self.budget.saturating_sub(spent).max(self.budget / 2)
+    }
+
+    fn own_shard(&self) -> Shard {
+        self.shard.unwrap_or(Shard::WHOLE)
+    }
+
+    fn for_own_shard(&self, mut request: SearchRequest) -> SearchRequest {
+        request.base.seed ^= (self.own_shard().index() as u64) << SHARD_SEED_SHIFT;
+        request
+    }
+
+    /// Measures the system, and runs tests until the search is over. Those that fail are kept in `folder`.
+    fn search<'a>(
+        &'a self,
+        mut space: SearchSpace,
+        Earlier { corpus, corpus_file, obstacle }: Earlier,
+        lab: &mut Lab,
+        folder: &'a Path,
+        began: Instant,
+    ) -> Result<Result<Searched<'a>, Obstacle>, Failure> {
+        let known = corpus.measurements(&space).unwrap_or_default();
+        let mut survey = Survey::new(&space, folder, self);
+
+        let (mut real_tries, failure) = obstacle.map(|it| (it.tries, it.failure)).unwrap_or_default();
+        match &failure {
+            None => survey.take(lab, known)?,
+            Some(run) => {
+                survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
+
+                // The finding is reported, whatever becomes of the rest of the search.
+                if !self.until_failure
+                    && let Err(error) = survey.take(lab, known)
+                {
+                    tracing::warn!("the system could not be measured on real processes: {error}");
+                }
+            }
+        }
+        if let Some(reason) = survey.obstacle {
+            return Ok(Err(Obstacle::new(&reason)));
+        }
+
+        let measuring = began.elapsed();
+        let mut missed_election = survey.missed_election();
+        let Survey { lacking, runs, announcer, log, .. } = survey;
+
+        let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
+        let why = format!("this machine cannot inject them; `{} doctor` says why", program::name());
+        space.remove_faults(&lacking, &why);
+        space.require_faults()?;
+
+        let without = self.switched_off(&space);
+        let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
+        let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
+        search.learn_from_survey(runs)?;
+        if let Some(failure) = failure {
+            search.take_recording(*failure)?;
+        }
+
+        let front_ends = FrontEnds::interleave(self, &mut search, lab, folder)?;
+        search.repeat_crowded(lab)?;
+
+        match search.try_suspects(lab) {
+            Ok(tries) => real_tries.extend(tries),
+            Err(obstacle) => return Ok(Err(obstacle)),
+        }
+        if known.election.is_some() {
+            missed_election = search.confirm_failover(lab)?;
+        }
+
+        search.save_corpus()?;
+        Ok(Ok(Searched { search, front_ends, real_tries, measuring, missed_election, lacks_named_fault }))
+    }
+
+    /// Returns the mechanisms that are not used, in their order.
+    fn switched_off(&self, space: &SearchSpace) -> Vec<Mechanism> {
+        let mut all: BTreeSet<Mechanism> = self.without.iter().copied().collect();
+
+        // Episodes choose their own times.
+        if space.has_given_fault_times() {
+            all.insert(Mechanism::Episodes);
+        }
+        all.into_iter().collect()
+    }
+
+    /// Returns the part of the budget that is kept for shrinking, once there is a finding.
+    fn time_for_shrinking(&self) -> Duration {
+        self.shrink.unwrap_or(self.budget / SHRINKING_PART)
+    }
+
+    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it, and so do
+    /// all worlds of programs.
+    fn name(&self, space: &SearchSpace) -> String {
+        let prefix = if space.abilities().runs_programs { "" } else { space.backend.folder_prefix() };
+        format!("explore-{prefix}{}", space.system.name)
+    }
+}
+
+fn install(space: &SearchSpace) -> Result<(), Failure> {
+    if space.abilities().runs_programs {
+        space.system.install()?;
+        space.system.installed()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,347 @@
+//! The search itself: draws tests, runs them, and learns from each.
+//!
+//! Without `--jobs`, simulations run one to a core and at most 32 at a time, and real clusters up to twelve to a core.
+//! The corpus is saved every minute and with each finding. Of the inconclusive runs, the first for each of up to eight
+//! reasons is kept.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use grudge_lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
+use grudge_run::client_programs;
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
+use grudge_testbed::fault::FaultKind;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store;
+
+use super::announcer::Announcer;
+use super::coverage::Coverage;
+use super::discovery::Discovery;
+use super::fallback::{self, Halts, Obstacle};
+use super::measure::{MeasuringRun, MissedElection, Survey};
+use super::planner::Planner;
+use super::queue::{Knowledge, Queue};
+use super::real_try::RealTry;
+use super::recording::{Essence, Recording};
+use super::{Exploration, Progress};
+use crate::symptom::Symptom;
+
+/// The search ends when so many more tests have failed to start than have been run. A few that fail at its
+/// beginning say nothing about the rest.
+const MAX_EXCESS_FAILURES: u64 = 32;
+/// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up. One
+/// may have been bad luck.
+const MAX_FAILED_STARTS: u32 = 2;
+/// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// A run of programs that hardly advances is waited for at least so long.
+const MIN_PATIENCE: Duration = Duration::from_secs(30);
+/// The most tests of crowded runs that are repeated alone. That takes time beyond the budget.
+const MAX_CROWDED: usize = 2;
+
+/// A search that is under way.
+pub(super) struct Search<'a> {
+    settings: &'a Exploration<'a>,
+    announcer: Announcer,
+    pub(super) planner: Planner,
+    pub(super) coverage: Coverage,
+    pub(super) discoveries: Vec<Discovery>,
+    /// The folder for runs that are kept.
+    store: &'a Path,
+    /// The file of the corpus, unless that is not kept.
+    corpus_file: Option<PathBuf>,
+    saved: Instant,
+    began: Instant,
+    /// The [patience](grudge_lab::Study::patience) with each run. A system that was slow to measure gets more.
+    patience: Duration,
+    pub(super) budget: Budget,
+    /// The time for the search once it has found something. The rest is for shrinking.
+    with_discoveries: Budget,
+    /// The tests whose clusters did not start, by their number of nodes.
+    failed_starts: BTreeMap<usize, u32>,
+    queue: Queue,
+    /// What was known when the test that has last begun was drawn.
+    knowledge: Option<Arc<Knowledge>>,
+    /// They are noted only if there is another world to fall back on.
+    halts: Halts,
+    /// The tests whose failure was put down to other runs on the machine.
+    crowded: Vec<TestSpec>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(
+        settings: &'a Exploration<'a>,
+        announcer: Announcer,
+        planner: Planner,
+        store: &'a Path,
+        corpus_file: Option<PathBuf>,
+        began: Instant,
+    ) -> Search<'a> {
+        let with_discoveries = settings.budget.saturating_sub(settings.time_for_shrinking());
+        Search {
+            settings,
+            announcer,
+            planner,
+            coverage: Coverage::default(),
+            discoveries: Vec::new(),
+            store,
+            corpus_file,
+            saved: began,
+            patience: began.elapsed().max(MIN_PATIENCE),
+            began,
+            with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
+            budget: Budget::of(settings.budget_after(began.elapsed())),
+            failed_starts: BTreeMap::new(),
+            queue: Queue::default(),
+            knowledge: None,
+            halts: Halts::default(),
+            crowded: Vec::new(),
+        }
+    }
+
+    /// Goes on until the search is over, or has drawn so many tests in all.
+    pub(super) fn run(&mut self, lab: &mut Lab, runs: u64) -> Result<(), Failure> {
+        self.queue.set_limit(self.settings.runs.map_or(runs, |limit| limit.min(runs)));
+        self.queue.refill(&mut self.planner);
+        let budget = self.budget;
+        lab.run(self, budget)
+    }
+
+    /// Learns from the runs of a survey.
+    pub(super) fn learn_from_survey(&mut self, runs: Vec<MeasuringRun>) -> Result<(), Failure> {
+        for MeasuringRun { recording, ended } in runs {
+            let essence = recording.into_essence(self.planner.scale(), &self.planner.cues);
+            self.coverage.measuring_runs += 1;
+            self.learn(essence, ended)?;
+        }
+        Ok(())
+    }
+
+    /// Measures the election that the survey has left out, unless the runs have shown that the system still elects
+    /// leaders. Returns it if it does not come.
+    pub(super) fn confirm_failover(&mut self, lab: &mut Lab) -> Result<Option<MissedElection>, Failure> {
+        if self.planner.log.elections() > 1 || !self.discoveries.is_empty() {
+            return Ok(None);
+        }
+
+        let mut survey = Survey::new(&self.planner.space, self.store, self.settings);
+        std::mem::swap(&mut survey.announcer, &mut self.announcer);
+        survey.take_election(lab)?;
+
+        let missed = survey.missed_election();
+        let Survey { log, runs, announcer, .. } = survey;
+        self.announcer = announcer;
+        self.planner.log.replace_elections(log);
+        self.learn_from_survey(runs)?;
+        Ok(missed)
+    }
+
+    /// Gives real processes the tests that the simulation could not judge, unless the search has found a defect.
+    ///
+    /// # Errors
+    /// The search has to go on there.
+    pub(super) fn try_suspects(&mut self, lab: &Lab) -> Result<Vec<RealTry>, Obstacle> {
+        if !self.discoveries.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        self.halts.note_end_of_search(Instant::now());
+        std::mem::take(&mut self.halts).try_suspects(lab, self.settings.on_progress)
+    }
+
+    /// Runs the tests of crowded runs again, each alone. A node that spins for ever keeps the machine busy, and so
+    /// brings about its own excuse.
+    pub(super) fn repeat_crowded(&mut self, lab: &mut Lab) -> Result<(), Failure> {
+        for spec in std::mem::take(&mut self.crowded) {
+            if !self.discoveries.is_empty() || interrupt::requested() {
+                break;
+            }
+
+            match lab.run_one(spec.clone()).and_then(Recording::of) {
+                Ok(recording) => self.take_recording(recording)?,
+                Err(failure) => self.fail(&spec, failure)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a run that did not come from the queue, and learns from it.
+    pub(super) fn take_recording(&mut self, recording: Recording) -> Result<(), Failure> {
+        self.take(recording.into_essence(self.planner.scale(), &self.planner.cues))
+    }
+
+    /// Counts a run that is no measurement, and learns from it.
+    fn take(&mut self, essence: Essence) -> Result<(), Failure> {
+        let has_fault = essence.schedule.faults.iter().any(|fault| fault.done.is_some());
+        self.coverage.runs_with_faults += u64::from(has_fault && essence.doubt.is_none());
+
+        if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
+            self.note_halt(halt, &essence.spec);
+        }
+        self.planner.correct_times(&essence.recoveries);
+        self.learn(essence, Instant::now())
+    }
+
+    /// Leaves preemptions out once a test with them has halted. A thread may spin for ever while another is preempted.
+    fn stop_preempting_after(&mut self, halted: &TestSpec) {
+        let space = &mut self.planner.space;
+        if fallback::has_preemptions(halted) && !space.is_named(FaultKind::Preempt) && space.kinds().len() > 1 {
+            space.remove_faults(&[FaultKind::Preempt], "the simulation could not finish a run with it");
+        }
+    }
+
+    fn note_halt(&mut self, halt: &Halt, spec: &TestSpec) {
+        if matches!(halt.cause, HaltCause::Spin | HaltCause::Limit) {
+            self.stop_preempting_after(spec);
+        }
+        if self.settings.has_fallback && self.discoveries.is_empty() {
+            self.halts.add(halt, spec, self.coverage.drawn_runs());
+        }
+    }
+
+    /// Learns from a run, and keeps it if it is the first with a symptom.
+    fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
+        self.planner.learn(&mut essence);
+        if essence.was_crowded && self.crowded.len() < MAX_CROWDED {
+            self.crowded.push(essence.spec.clone());
+        }
+
+        // The user need not hear of an option that the search has chosen.
+        if self.planner.space.base().value_size.is_none() {
+            essence.warnings.retain(|warning| !client_programs::is_about_ignored("value-size", warning));
+        }
+
+        // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
+        let is_new = essence.symptoms.is_empty() && self.planner.corpus.absorb(&essence);
+        self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
+        self.coverage.add(&essence, is_new);
+        self.keep_if_new_doubt(&mut essence);
+
+        let runs_programs = self.planner.space.abilities().runs_programs;
+        let explains = |discovery: &Discovery, symptom: &Symptom| {
+            symptom.is_among(&discovery.symptoms)
+                && (!runs_programs || discovery.circumstances.may_explain(&essence.circumstances))
+        };
+
+        let is_known = |symptom: &&Symptom| self.discoveries.iter().any(|discovery| explains(discovery, symptom));
+        let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
+
+        if let Some(failed) = essence.trial.take().filter(|_| !new.is_empty()) {
+            let run = failed.keep(self.store)?;
+            (self.settings.on_progress)(Progress::Kept { run: &store::relative(run.folder.path()) });
+
+            self.planner.corpus.add_failure(&essence.spec);
+            self.save_corpus()?;
+            self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
+        } else if let Some(symptom) = essence.symptoms.first()
+            && let Some(discovery) = self.discoveries.iter_mut().find(|discovery| explains(discovery, symptom))
+        {
+            discovery.runs += 1;
+        }
+
+        if self.saved.elapsed() > SAVE_INTERVAL {
+            self.save_corpus()?;
+        }
+
+        (self.settings.on_progress)(Progress::Searching {
+            runs: self.coverage.runs,
+            sites: self.planner.feedback.latest_point().sites,
+            findings: self.discoveries.len(),
+        });
+        Ok(())
+    }
+
+    /// Keeps the first run that has proven nothing for its reason, so that the user can see why.
+    fn keep_if_new_doubt(&mut self, essence: &mut Essence) {
+        let doubt = essence.doubt.as_ref().filter(|_| essence.symptoms.is_empty() && !interrupt::requested());
+        let Some(setback) = doubt.and_then(|doubt| self.coverage.new_doubt(doubt)) else { return };
+
+        match essence.trial.take().map(|trial| trial.keep(self.store)).transpose() {
+            Ok(run) => setback.run = run.map(|run| store::relative(run.folder.path())),
+            Err(failure) => tracing::warn!("an inconclusive run could not be kept: {failure}"),
+        }
+    }
+
+    pub(super) fn save_corpus(&mut self) -> anyhow::Result<()> {
+        self.saved = Instant::now();
+        self.planner.update_corpus();
+
+        match &self.corpus_file {
+            Some(file) => self.planner.corpus.save(file),
+            None => Ok(()),
+        }
+    }
+
+    /// Counts a test that could not be run. That ends the search only if most cannot.
+    fn fail(&mut self, spec: &TestSpec, failure: Failure) -> Result<(), Failure> {
+        tracing::info!("{} could not be run: {failure}", spec.name());
+        self.coverage.add_error(&failure);
+
+        let failed = self.failed_starts.entry(spec.nodes).or_default();
+        *failed += u32::from(matches!(failure, Failure::Harness(_)));
+
+        let space = &mut self.planner.space;
+        let is_hopeless = *failed >= MAX_FAILED_STARTS && !self.coverage.nodes.contains_key(&spec.nodes);
+        if is_hopeless && spec.nodes != space.base().nodes && space.nodes.iter().any(|(nodes, _)| *nodes == spec.nodes)
+        {
+            space.nodes.retain(|(nodes, _)| *nodes != spec.nodes);
+            space.leave_out(vec![format!("{} nodes", spec.nodes)], "the system does not start with them");
+        }
+
+        if self.coverage.failed_starts() > MAX_EXCESS_FAILURES + self.coverage.runs {
+            return Err(failure);
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Campaign for Search<'a> {
+    type Essence = Essence;
+
+    fn next(&mut self) -> Option<Job> {
+        let (mut job, knowledge) = self.queue.pop(&mut self.planner)?;
+        job.study.patience = Some(self.patience);
+        self.knowledge = Some(knowledge);
+
+        if self.settings.has_fallback {
+            self.halts.note_begin(&job, Instant::now());
+        }
+        Some(job)
+    }
+
+    fn examiner(&self) -> impl FnOnce(Trial) -> Result<Essence, Failure> + Send + use<'a> {
+        let knowledge = self.knowledge.clone().expect("a test has begun");
+        move |run| Ok(Recording::of(run)?.into_essence(knowledge.scale, &knowledge.cues))
+    }
+
+    fn absorb(&mut self, job: Job, outcome: Result<Essence, Failure>) -> Result<(), Failure> {
+        let checked = outcome.as_ref().ok().filter(|essence| essence.doubt.is_none());
+        self.halts.note_end(&job, checked.map_or(Duration::ZERO, |essence| essence.took));
+
+        for visit in self.queue.end(&job) {
+            self.planner.tour.conclude(visit, checked.map(|essence| &essence.schedule));
+        }
+
+        match outcome {
+            Ok(essence) => self.take(essence)?,
+            Err(failure) => self.fail(&job.spec, failure)?,
+        }
+
+        if !self.is_over() {
+            self.queue.refill(&mut self.planner);
+        }
+        Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        let has_found_enough = !self.discoveries.is_empty()
+            && (self.settings.until_failure || !self.with_discoveries.fits(Duration::ZERO));
+
+        // How long simulated programs will take is not known beforehand, so their last runs are given up.
+        let is_late = self.planner.space.abilities().simulates_programs() && !self.budget.fits(Duration::ZERO);
+        has_found_enough || is_late || self.halts.ends_simulation()
+    }
+}

@@ -1,0 +1,50 @@
+//! Runs one test of a suite.
+
+use std::path::Path;
+
+use grudge_lab::{Installations, Job, Lab};
+use grudge_testbed::console::stop::Stop;
+
+use super::museum::RunRole;
+use super::outcome::TestOutcome;
+use super::run::INTERRUPTED;
+use super::{SuiteTest, WhenMissing};
+#[doc(hidden)]
+pub use crate::released::run_suite_test as run;
+
+/// Runs a test, and keeps its run in `store`. After `stop`, it ends early with a verdict on what has happened so far.
+pub fn run_in(lab: &mut Lab, test: &SuiteTest, when_missing: WhenMissing, store: &Path, stop: &Stop) -> TestOutcome {
+    match test.spec.resolved().and_then(|test| test.system().installed().map(|()| test)) {
+        Ok(test) => lab.note_installed(test.system()),
+        Err(error) if when_missing == WhenMissing::Skip => return TestOutcome::Skipped { reason: error.to_string() },
+        Err(error) => return TestOutcome::Broken { reason: error.to_string() },
+    }
+
+    let arguments = test.fault_set.iter().flat_map(|set| ["--faults".to_owned(), set.clone()]).collect();
+    let trial = lab.run_one_until(stop, Job { arguments, ..Job::from(test.spec.clone()) });
+
+    let is_control = test.museum.as_ref().is_some_and(|run| run.role == RunRole::Control);
+    match trial.and_then(|trial| trial.map(|trial| trial.keep(store)).transpose()) {
+        Ok(Some(run)) => match TestOutcome::of(&run.results, &test.expect) {
+            // A control that was cut short must not be excused as too small for a verdict.
+            TestOutcome::Unknown { .. } if is_control && stop.requested() => {
+                TestOutcome::NotRun { reason: INTERRUPTED.to_owned() }
+            }
+            outcome => outcome,
+        },
+        Ok(None) => TestOutcome::NotRun { reason: INTERRUPTED.to_owned() },
+        Err(failure) => TestOutcome::Broken { reason: failure.to_string() },
+    }
+}
+
+/// Installs the releases of these tests. One that cannot be installed is reported here, and by each of its tests.
+pub fn install_releases(tests: &[SuiteTest]) {
+    let mut tried = Installations::default();
+    for test in tests.iter().flat_map(|test| test.spec.resolved()) {
+        if tried.note(test.system())
+            && let Err(error) = test.system().install()
+        {
+            tracing::warn!("{error}");
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! `grudge world` and `grudge guest`: the two processes of a [simulated run of programs](grudge_run::programs).
+
+use std::path::PathBuf;
+
+use grudge_linux::sandbox;
+use grudge_run as run;
+use grudge_run::programs;
+use grudge_run::programs::order::Order;
+use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::store::RunFolder;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct WorldArgs {
+    /// What to run, as JSON
+    #[arg(value_parser = |text: &str| serde_json::from_slice::<Order>(text.as_bytes()))]
+    order: Order,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct GuestArgs {
+    /// The run's folder
+    run: PathBuf,
+    /// Start the nodes without namespaces
+    #[arg(long)]
+    bare: bool,
+}
+
+#[cfg_attr(not(all(feature = "programs", target_arch = "x86_64")), expect(unused_variables))]
+pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
+    programs::check_built()?;
+
+    #[cfg(all(feature = "programs", target_arch = "x86_64"))]
+    programs::supervisor::run(&args.order)?;
+    Ok(Exit::Valid)
+}
+
+pub(super) fn guest(args: &GuestArgs) -> Result<Exit, Failure> {
+    if args.bare {
+        sandbox::inherit_bare();
+    }
+
+    run::test_in_world(RunFolder::open(&args.run)?)?;
+    Ok(Exit::Valid)
+}

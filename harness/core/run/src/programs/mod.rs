@@ -1,0 +1,408 @@
+//! Runs of unmodified programs in deterministic time.
+//!
+//! ```text
+//! this process        creates the run's folder, and adds the world's record to the results
+//!  └─ grudge world    the supervisor: a sandbox with a `grudge_world::World`
+//!      └─ grudge guest    the harness of a run on real processes, as the first program of that world
+//!          └─ nodes and clients
+//! ```
+//!
+//! So a system is started, asked, broken and checked by the same code as in `grudge test`. Only the network, the clocks
+//! and the disks are the world's ([`grudge_linux::simulation`]). The guest sees its folder at one fixed path and has a
+//! fixed [`environment`], since every byte of either can change what programs do.
+//!
+//! The caller needs no sandbox, so any number of runs can be made from the threads of one process.
+//!
+//! While a node leads, the nodes are asked for the leader only once a second, except around a step that waits for a
+//! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
+//! holds its call while other threads run for 3 ms.
+
+mod environment;
+mod inputs;
+pub mod order;
+#[cfg(all(feature = "programs", target_arch = "x86_64"))]
+pub mod supervisor;
+
+use std::fs::{self, File};
+use std::io::{Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus, Output, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use grudge_checkers::history::{History, csv};
+use grudge_checkers::verdict::Verdict;
+use grudge_linux::inheritance;
+use grudge_reports::{CheckRecord, EarlyEnd, Environment, Results, RowResult, WorldRecord};
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
+use grudge_testbed::console::stop::Stop;
+use grudge_testbed::fault::BackendKind;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::spec::exhibit::ExhibitFiles;
+use grudge_testbed::store::{self, RunFolder, SYSTEM_CALLS, WORLD};
+use grudge_testbed::system::System;
+use jiff::Timestamp;
+use nix::sys::prctl;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use order::{Inspection, Order, Report};
+
+use super::runner::caveats::Caveat;
+use super::runner::check_outcome::CheckOutcome;
+use super::scratch::Scratch;
+use super::sim::Study;
+use super::{FinishedRun, folder, subprocess};
+
+/// The path at which the programs of a world see the run's folder.
+pub(crate) const FOLDER_INSIDE: &str = "/run/grudge";
+
+/// The beginning of the name of the folder for a second run, in that of the first.
+const SCRATCH_PREFIX: &str = ".again-";
+
+/// The files of the world in its folder.
+const DIGESTS: &str = "digests";
+const INPUTS: &str = "inputs.txt";
+const REPORT: &str = "report.json";
+
+/// The name of the check that fails if the world has.
+pub const CHECK: &str = "simulation";
+
+/// The time before a violation for which the calls of a failed run are listed.
+const TRACED_TIME: Duration = Duration::from_secs(1);
+
+/// Interval between two looks at the supervisor.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Returns the failure of a build or a processor that cannot simulate programs, if this is one.
+pub fn check_built() -> Result<(), Failure> {
+    if !cfg!(target_arch = "x86_64") {
+        return Err(Failure::BadArguments("programs can be simulated on x86-64 only; use `grudge test`".to_owned()));
+    }
+    if cfg!(feature = "programs") { Ok(()) } else { Err(Failure::left_out("the simulation of programs", "programs")) }
+}
+
+/// Checks that a test can be simulated, and installs its system.
+fn prepare(spec: &TestSpec) -> Result<System, Failure> {
+    check_built()?;
+    spec.check()?;
+
+    let (system, _) = spec.resolve(BackendKind::Programs)?;
+    system.check_credentials()?;
+    system.install()?;
+    system.installed()?;
+    Ok(system)
+}
+
+/// Simulates a test, and writes its folder below `store`. The folder has results, but no report until [`conclude`].
+///
+/// # Errors
+/// The test is invalid, its cluster does not start, or the harness has failed.
+pub fn run(spec: &TestSpec, row: Option<ExhibitFiles>, store: &Path) -> Result<FinishedRun, Failure> {
+    run_order(&Stop::never(), spec, row, store, |order| order)
+}
+
+/// Does the same with the additions of a study, and ends early on request.
+///
+/// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
+/// without them, and has no list.
+pub fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
+    let run = |records_functions| {
+        let change = |order| Order { records_functions, patience: study.patience, ..order };
+        run_order(stop, spec, ExhibitFiles::with_test(spec), store, change)
+    };
+
+    let first = run(study.records_functions);
+    if !study.records_functions || first.as_ref().is_ok_and(|run| !may_have_noticed_breakpoints(run)) {
+        return first;
+    }
+
+    let second = run(false);
+    if let Some(reason) = violation_of(&first).filter(|_| violation_of(&second).is_none()) {
+        let reason = grudge_reports::first_line(reason);
+        let repetition = if stop.requested() { "was cut short" } else { "has not failed" };
+        tracing::warn!("a failure with breakpoints does not count, since its run without them {repetition}: {reason}");
+    }
+    second
+}
+
+fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
+    let is_given_up =
+        run.results.environment.world.as_ref().and_then(|world| world.early_end) == Some(EarlyEnd::GivenUp);
+    let has_failed = |record: &CheckRecord| {
+        matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up
+    };
+    run.results.judgements.iter().any(has_failed) && store::functions::path(run.folder.path()).exists()
+}
+
+fn violation_of(run: &Result<FinishedRun, Failure>) -> Option<&str> {
+    let Verdict::Invalid { witness } = &run.as_ref().ok()?.results.verdict else { return None };
+    Some(&witness.reason)
+}
+
+fn run_order(
+    stop: &Stop,
+    spec: &TestSpec,
+    row: Option<ExhibitFiles>,
+    store: &Path,
+    change: impl FnOnce(Order) -> Order,
+) -> Result<FinishedRun, Failure> {
+    let system = prepare(spec)?;
+    let started = Timestamp::now();
+    let folder = folder::create(store, BackendKind::Programs, spec, started)?;
+
+    let report = supervise(&change(Order::of(&folder, spec, &system)), &system, stop)?;
+    let mut results = results_of(spec, &folder, started, report)?;
+    results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
+
+    store::write(&folder.results(), results.to_json()?.as_bytes())?;
+    Ok(FinishedRun { results, folder })
+}
+
+/// Makes the report of a run that is to be shown. If it has failed, it is run a second time first, to prove that it
+/// repeats and to list the calls before its violation.
+pub fn conclude(FinishedRun { mut results, folder }: FinishedRun) -> Result<FinishedRun, Failure> {
+    if matches!(results.verdict, Verdict::Invalid { .. }) && !interrupt::requested() {
+        let end = Duration::try_from_secs_f64(results.moment().unwrap_or(results.seconds)).unwrap_or_default();
+        let traced = end.saturating_sub(TRACED_TIME)..end + Duration::from_millis(1);
+
+        let again = Repetition::in_temporary_folder(&folder, &results.spec)?;
+        let report = again.run(|order| Order { traced: Some(traced), ..order });
+        drop(fs::rename(world_file(&again.folder, SYSTEM_CALLS), world_file(&folder, SYSTEM_CALLS)));
+
+        // Ctrl-C has cut the second run short, which says nothing about the first.
+        if !interrupt::requested() {
+            let difference = report
+                .map_or_else(|failure| Some(format!("the second run failed: {failure}")), |it| again.difference(&it));
+            note_repetition(&mut results, difference);
+        }
+        store::write(&folder.results(), results.to_json()?.as_bytes())?;
+    }
+
+    Ok(FinishedRun { results: grudge_reports::rewrite(&folder)?, folder })
+}
+
+/// Runs a simulated run again, exactly as it was, with a new folder below `store`.
+pub fn repeat(recorded: &RunFolder, spec: &TestSpec, store: &Path) -> Result<FinishedRun, Failure> {
+    let started = Timestamp::now();
+    let name = format!("{}{}", BackendKind::Programs.folder_prefix(), spec.name());
+    let again = Repetition::new(recorded, spec, RunFolder::create(store, &name, started)?, None)?;
+
+    let report = again.run(|order| order)?;
+    let difference = again.difference(&report);
+    let mut results = results_of(spec, &again.folder, started, report)?;
+    note_repetition(&mut results, difference);
+
+    store::write(&again.folder.results(), results.to_json()?.as_bytes())?;
+    Ok(FinishedRun { results: grudge_reports::rewrite(&again.folder)?, folder: again.folder })
+}
+
+/// Runs a simulated run again up to a moment, and lets the user look at a node there. Returns true if the tool has
+/// succeeded.
+pub fn inspect(recorded: &RunFolder, spec: &TestSpec, inspection: Inspection) -> Result<bool, Failure> {
+    let again = Repetition::in_temporary_folder(recorded, spec)?;
+    let at = inspection.at;
+
+    match again.run(|order| Order { inspection: Some(inspection), ..order })? {
+        Report { halt: Some(halt), .. } => Err(anyhow!(halt).into()),
+        Report { tool_has_succeeded: Some(has_succeeded), .. } => Ok(has_succeeded),
+        _ => Err(Failure::BadArguments(format!("the run has ended before {:.3} s", at.as_secs_f64()))),
+    }
+}
+
+/// Runs a simulated run again, and returns the list of its calls in these times of its history.
+pub fn trace(recorded: &RunFolder, spec: &TestSpec, times: std::ops::Range<Duration>) -> Result<String, Failure> {
+    let again = Repetition::in_temporary_folder(recorded, spec)?;
+    let report = again.run(|order| Order { traced: Some(times), ..order })?;
+
+    if let Some(difference) = again.difference(&report) {
+        tracing::warn!("this is not the recorded run: {difference}");
+    }
+    Ok(fs::read_to_string(world_file(&again.folder, SYSTEM_CALLS)).context("cannot read the list of calls")?)
+}
+
+fn world_file(folder: &RunFolder, name: &str) -> PathBuf {
+    folder.path().join(WORLD).join(name)
+}
+
+/// Completes the results that the guest has written. A world that has halted gets a summary of its operations
+/// so far, and no verdict.
+fn results_of(spec: &TestSpec, folder: &RunFolder, started: Timestamp, report: Report) -> Result<Results, Failure> {
+    let mut results = match report.halt {
+        None => Results::read(folder)?,
+        Some(halt) => {
+            let history = history_so_far(folder).context("cannot complete the history")?;
+            Results::new(spec.clone(), started, &history, vec![failure_of_world(&halt)])?
+                .in_environment(Environment::here())
+        }
+    };
+
+    // The guest's clock and paths mean nothing outside.
+    results.started = started;
+    results.spec = spec.clone();
+    results.environment.simulated = true;
+    results.environment.world = Some(report.record);
+    Ok(results)
+}
+
+/// Returns the result of a run that says nothing about its system, since the world lacks something.
+fn failure_of_world(reason: &str) -> CheckRecord {
+    CheckOutcome::Inconclusive(format!("{reason}; `grudge test` runs it on real processes")).record(CHECK)
+}
+
+/// Returns the whole events of a run that has halted. If that was before its history began, an empty one is written.
+fn history_so_far(folder: &RunFolder) -> anyhow::Result<History> {
+    let file = File::options().create(true).append(true).read(true).open(folder.history())?;
+    if file.metadata()?.len() == 0 {
+        csv::Writer::new(file)?.flush()?;
+        return Ok(History::default());
+    }
+
+    let (history, _cut_off) = csv::read(file);
+    Ok(history)
+}
+
+/// Records the comparison with another run of the same test. A violation stays one, since its history is real.
+fn note_repetition(results: &mut Results, difference: Option<String>) {
+    if let Some(difference) = &difference {
+        Caveat::warning("does not repeat", difference.clone()).add_to(&mut results.judgements);
+    }
+    if let Some(world) = &mut results.environment.world {
+        world.has_repeated = Some(difference.is_none());
+        world.difference = difference;
+    }
+}
+
+/// A second run of the test of a folder.
+struct Repetition<'a> {
+    recorded: &'a RunFolder,
+    spec: &'a TestSpec,
+    system: System,
+    folder: RunFolder,
+    _temporary: Option<Scratch>,
+}
+
+impl<'a> Repetition<'a> {
+    fn in_temporary_folder(recorded: &'a RunFolder, spec: &'a TestSpec) -> Result<Repetition<'a>, Failure> {
+        let temporary = Scratch::create(recorded.path(), SCRATCH_PREFIX);
+        let temporary = temporary.with_context(|| format!("cannot write in {}", recorded.path().display()))?;
+
+        let folder = RunFolder::create(temporary.path(), "run", Timestamp::now())?;
+        Repetition::new(recorded, spec, folder, Some(temporary))
+    }
+
+    fn new(
+        recorded: &'a RunFolder,
+        spec: &'a TestSpec,
+        folder: RunFolder,
+        temporary: Option<Scratch>,
+    ) -> Result<Repetition<'a>, Failure> {
+        // The test is copied as it was written, with the bundled clients that were laid beside it.
+        let copy = || -> std::io::Result<()> {
+            for entry in fs::read_dir(recorded.path())? {
+                let path = entry?.path();
+                if path == recorded.test() || path.extension().is_some_and(|extension| extension == "py") {
+                    fs::copy(&path, folder.path().join(path.file_name().unwrap_or_default()))?;
+                }
+            }
+            Ok(())
+        };
+        copy().with_context(|| format!("cannot copy the test of {}", recorded.path().display()))?;
+
+        Ok(Repetition { recorded, spec, system: prepare(spec)?, folder, _temporary: temporary })
+    }
+
+    fn run(&self, change: impl FnOnce(Order) -> Order) -> Result<Report, Failure> {
+        let expected = world_file(self.recorded, DIGESTS).canonicalize().ok();
+        supervise(
+            &change(Order { expected, ..Order::of(&self.folder, self.spec, &self.system) }),
+            &self.system,
+            &Stop::never(),
+        )
+    }
+
+    /// Describes the first point at which this run has left the recorded one, and the inputs that may be the reason.
+    fn difference(&self, report: &Report) -> Option<String> {
+        let recorded = Results::read(self.recorded).ok().and_then(|results| results.environment.world);
+        let point = match (&report.divergence, &recorded) {
+            (Some(point), _) => format!("two runs first differ at {point}"),
+            (None, Some(recorded)) if recorded.digest != report.record.digest => {
+                "two runs have different digests".to_owned()
+            }
+            (None, _) => return None,
+        };
+
+        let read = |folder| fs::read_to_string(world_file(folder, INPUTS)).unwrap_or_default();
+        let reason =
+            inputs::changes(&read(self.recorded), &read(&self.folder)).unwrap_or_else(|| other_reason(&report.record));
+        Some(format!("{point}; {reason}"))
+    }
+}
+
+fn other_reason(record: &WorldRecord) -> String {
+    let suspect = match record.traps_cpuid {
+        true => "a program may read something of the real machine",
+        false => "a program may use `rdrand`, which cannot be hidden on this processor",
+    };
+    format!("their files are the same, so {suspect}")
+}
+
+/// Runs a supervisor to its end, and returns its report.
+fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Failure> {
+    let advice = || format!("cannot write in {}: {}", order.folder.display(), store::ADVICE);
+    let world = order.folder.join(WORLD);
+    fs::create_dir_all(&world).with_context(advice)?;
+    let mut errors = tempfile::tempfile_in(&world).with_context(advice)?;
+
+    let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
+    command.arg("world").arg(serde_json::to_string(order).context("the run's path is not UTF-8")?);
+    command.env_clear().envs(environment::of(system));
+
+    // A debugger needs the terminal. Otherwise Ctrl-C shall reach the supervisor only once, from here.
+    if order.inspection.is_none() {
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(errors.try_clone().with_context(advice)?)
+            .process_group(0);
+    }
+
+    let prepare = || {
+        // A shell lets its background jobs ignore SIGINT, by which a run is cut short.
+        inheritance::reset_signals();
+        prctl::set_pdeathsig(Signal::SIGKILL)?;
+
+        // With huge pages, the allocator would take 8 MB in each of the world's many small processes. Nodes get them
+        // back.
+        Ok(prctl::set_thp_disable(true)?)
+    };
+
+    // SAFETY: between fork and exec only plain system calls are made.
+    unsafe { command.pre_exec(prepare) };
+    let status = wait(command, stop).context("cannot run `grudge world`")?;
+
+    let mut stderr = Vec::new();
+    errors.rewind().and_then(|()| errors.read_to_end(&mut stderr)).with_context(advice)?;
+    let stderr = String::from_utf8_lossy(&stderr).replace(FOLDER_INSIDE, &store::relative(&order.folder)).into_bytes();
+    subprocess::check_exit("sim", &Output { status, stdout: Vec::new(), stderr })?;
+
+    let report = fs::read(world.join(REPORT)).context("`grudge world` has left no report")?;
+    fs::remove_file(world.join(REPORT)).with_context(advice)?;
+    Ok(serde_json::from_slice(&report).context("cannot read the report of `grudge world`")?)
+}
+
+/// Runs a command, and passes Ctrl-C or a request to stop on to it.
+fn wait(mut command: Command, stop: &Stop) -> std::io::Result<ExitStatus> {
+    let mut child = command.spawn()?;
+    while !interrupt::requested() && !stop.requested() {
+        match child.try_wait()? {
+            Some(status) => return Ok(status),
+            None => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+
+    // It is not reaped yet, so the number is still its own.
+    let _ = kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT);
+    child.wait()
+}

@@ -1,0 +1,95 @@
+//! What a supervisor is asked to do, and what it reports.
+
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use grudge_reports::WorldRecord;
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::RunFolder;
+use grudge_testbed::system::System;
+use serde::{Deserialize, Serialize};
+
+/// The argument of `grudge world`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Order {
+    /// The run's folder, with its test.
+    pub folder: PathBuf,
+    pub seed: u64,
+    pub nodes: usize,
+    /// Set if its system does without namespaces where the kernel refuses them.
+    pub can_run_bare: bool,
+    /// The earliest time of day at which the world may begin, since 1970.
+    pub not_before: Duration,
+    /// The digests of an earlier run, with which this one is compared.
+    pub expected: Option<PathBuf>,
+    /// The times of the history whose calls are listed.
+    pub traced: Option<Range<Duration>>,
+    pub inspection: Option<Inspection>,
+    /// Set to list the functions that the nodes enter.
+    pub records_functions: bool,
+    /// Present if the run is one of many, and not worth waiting for: it is given up when it is interrupted, or when its
+    /// time has hardly passed in so much real time.
+    pub patience: Option<Duration>,
+}
+
+/// A look at a node in the middle of a run, which ends there.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Inspection {
+    /// The time of the history.
+    pub at: Duration,
+    /// The index of the node.
+    pub node: usize,
+    /// The name of the process that the debugger gets; the one with the most threads if absent.
+    pub process: Option<String>,
+    pub tool: Tool,
+    /// The variables that the tool gets beside those of the world.
+    pub environment: Vec<(String, String)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Tool {
+    /// gdb, with these further arguments.
+    Debugger(Vec<String>),
+    /// A shell in the node's folder, or this command there.
+    Shell(Vec<String>),
+}
+
+/// The result of `grudge world`, beside the files of its guest.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub record: WorldRecord,
+    /// The reason why the world could not go on.
+    pub halt: Option<String>,
+    /// The first point at which the run has left the expected one.
+    pub divergence: Option<String>,
+    /// The result of the tool of its inspection; absent unless it has come to that time.
+    pub tool_has_succeeded: Option<bool>,
+}
+
+impl Order {
+    /// Returns the order for a plain run.
+    pub(super) fn of(folder: &RunFolder, spec: &TestSpec, system: &System) -> Order {
+        Order {
+            folder: std::path::absolute(folder.path()).unwrap_or_else(|_| folder.path().to_owned()),
+            seed: spec.seed,
+            nodes: spec.nodes,
+            can_run_bare: system.can_run_bare(),
+            not_before: newest_certificate(system).unwrap_or_default(),
+            expected: None,
+            traced: None,
+            inspection: None,
+            records_functions: false,
+            patience: None,
+        }
+    }
+}
+
+/// Returns a time at which the certificates of a system's clients are valid: an hour after the last was written.
+fn newest_certificate(system: &System) -> Option<Duration> {
+    let tls = serde_json::to_value(system.tls.as_ref()?).ok()?;
+    let files = tls.as_object()?.values().filter_map(|value| std::fs::metadata(value.as_str()?).ok());
+
+    let newest = files.filter_map(|file| file.modified().ok()).max()?;
+    Some(Duration::from_secs(newest.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs() + 3_600))
+}

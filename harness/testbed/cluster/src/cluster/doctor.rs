@@ -1,0 +1,345 @@
+//! Checks of what this machine can run, with remedies: the data of `grudge doctor`.
+//!
+//! Nothing is inferred from versions. The checks enter the sandbox, create and partition a small network there, and
+//! trace and limit other processes. A failure is reported with the error of the kernel or the tool.
+
+mod network;
+
+use std::borrow::Cow;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use anyhow::Context;
+use grudge_console::exit;
+use grudge_linux::clock::{
+    self, Clock, ClockCommand, ClockReadOptions, ClockRequest, ClockSettings, OffsetFn, Reading,
+};
+use grudge_linux::container::limits::try_data_limit;
+use grudge_linux::disk::{self, Disk};
+use grudge_linux::net::find_restore;
+use grudge_linux::sandbox::{self, Network, Privilege};
+use grudge_linux::thread_stopper::ThreadStopper;
+use grudge_linux::traceless;
+use grudge_system::{System, SystemError};
+pub use network::{network, packets, partitions, resets};
+use nix::errno::Errno;
+use nix::sys::ptrace;
+use nix::sys::signal::Signal;
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::Pid;
+use serde::{Deserialize, Serialize};
+
+/// The result of one check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CapabilityCheck {
+    /// Name of the capability.
+    pub capability: Cow<'static, str>,
+    /// The result.
+    pub state: CapabilityState,
+}
+
+/// The state of a capability.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CapabilityState {
+    /// Available; the text says how.
+    Ok(String),
+    /// Missing or limited; clusters can run nevertheless.
+    Degraded {
+        /// The problem.
+        why: String,
+        /// The remedy.
+        remedy: String,
+    },
+    /// Missing, and clusters cannot run without it.
+    Missing {
+        /// The problem.
+        why: String,
+        /// The remedy.
+        remedy: String,
+    },
+}
+
+impl CapabilityState {
+    fn ok(method: impl Into<String>) -> CapabilityState {
+        CapabilityState::Ok(method.into())
+    }
+
+    fn degraded(why: impl Into<String>, remedy: &str) -> CapabilityState {
+        CapabilityState::Degraded { why: why.into(), remedy: remedy.to_owned() }
+    }
+
+    fn left_out(what: &str, feature: &str) -> CapabilityState {
+        CapabilityState::degraded(format!("this build lacks {what}"), &exit::how_to_build_with(feature))
+    }
+
+    fn missing(why: impl Into<String>, remedy: &str) -> CapabilityState {
+        CapabilityState::Missing { why: why.into(), remedy: remedy.to_owned() }
+    }
+}
+
+fn check(capability: &'static str, state: CapabilityState) -> CapabilityCheck {
+    CapabilityCheck { capability: Cow::Borrowed(capability), state }
+}
+
+const ALLOW_PTRACE: &str = "run grudge with sudo, or `sudo sysctl -w kernel.yama.ptrace_scope=0`";
+const ALLOW_CLOCKS: &str = "run grudge with sudo; if that does not help, boot Linux with the parameter \
+                            `proc_mem.force_override=always`";
+/// One hour in nanoseconds.
+const HOUR: i64 = 3_600_000_000_000;
+const INSTALL_IPTABLES: &str = "sudo apt-get install iptables";
+
+/// Runs all checks. Call it from `main`, before any thread exists: it enters the sandbox. Like [`sandbox::enter`], it
+/// returns in the harness process only.
+#[must_use]
+pub fn examine() -> Vec<CapabilityCheck> {
+    let sandbox = sandbox::enter(Network::Own);
+    let namespaces = match &sandbox {
+        Ok(Privilege::Root) => CapabilityState::ok("network, mount and pid namespaces, as root"),
+        Ok(Privilege::UserNamespace) => {
+            CapabilityState::ok("network, mount and pid namespaces, inside a user namespace")
+        }
+        Err(error) => CapabilityState::missing(error.brief(), error.remedy()),
+    };
+
+    let network = match sandbox {
+        Ok(_) => network(),
+        Err(error) => CapabilityState::missing("not tried, since it needs namespaces", error.remedy()),
+    };
+    let [partitions, packets, resets] = [partitions, packets, resets].map(|check| match &network {
+        CapabilityState::Ok(_) => check(),
+        _ => CapabilityState::missing("not tried, since there is no network", "see `network`"),
+    });
+
+    vec![
+        check("namespaces", namespaces),
+        check("iptables", iptables()),
+        check("network", network),
+        check("partitions", partitions),
+        check("packets", packets),
+        check("resets", resets),
+        check("pauses", stops()),
+        check("ptrace", child_tracing()),
+        check("threads", threads()),
+        check("memory", memory()),
+        check("clocks", clocks()),
+        check("fuse", fuse()),
+        check("systems", systems()),
+    ]
+}
+
+/// Runs one check, and returns the problem and its remedy, if there is one.
+pub(crate) fn missing(check: fn() -> CapabilityState) -> Option<String> {
+    match check() {
+        CapabilityState::Ok(_) => None,
+        CapabilityState::Degraded { why, remedy } | CapabilityState::Missing { why, remedy } => {
+            Some(format!("{why}; {remedy}"))
+        }
+    }
+}
+
+fn iptables() -> CapabilityState {
+    let program = match find_restore() {
+        Ok(program) => program,
+        Err(_) => {
+            return CapabilityState::degraded(
+                "not installed; partitions need it on a host of `--hosts`, and without nftables for bridges",
+                INSTALL_IPTABLES,
+            );
+        }
+    };
+
+    match Command::new(&program).arg("--version").output() {
+        Ok(output) => {
+            CapabilityState::ok(format!("{} ({})", String::from_utf8_lossy(&output.stdout).trim(), program.display()))
+        }
+        Err(error) => CapabilityState::degraded(format!("{}: {error}", program.display()), INSTALL_IPTABLES),
+    }
+}
+
+/// Checks that process states can be read from `/proc`, as the receipts of faults need it.
+pub(crate) fn stops() -> CapabilityState {
+    match procfs::process::Process::myself().and_then(|myself| myself.stat()) {
+        Ok(_) => CapabilityState::ok("signals, with thread states read from /proc"),
+        Err(error) => CapabilityState::missing(format!("cannot read /proc: {error}"), "mount -t proc proc /proc"),
+    }
+}
+
+/// Checks that a child process can be traced, as clock faults need it.
+fn child_tracing() -> CapabilityState {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+
+    // SAFETY: between fork and exec only ptrace is called, a plain system call.
+    unsafe { command.pre_exec(|| ptrace::traceme().map_err(std::io::Error::from)) };
+    let child = match command.spawn() {
+        Ok(child) => child,
+        Err(error) => return CapabilityState::degraded(format!("cannot trace a child process: {error}"), ALLOW_PTRACE),
+    };
+
+    let pid = Pid::from_raw(i32::try_from(child.id()).expect("process numbers are small"));
+    match trace_until_exit(pid) {
+        Ok(()) => CapabilityState::ok("child processes can be traced"),
+        Err(error) => CapabilityState::degraded(format!("cannot trace a child process: {error}"), ALLOW_PTRACE),
+    }
+}
+
+/// Waits until a traced child stops at its exec, reads its signal, kills it and reaps it.
+fn trace_until_exit(pid: Pid) -> Result<(), Errno> {
+    let signal_info = match waitpid(pid, None)? {
+        WaitStatus::Stopped(_, Signal::SIGTRAP) => ptrace::getsiginfo(pid).map(drop),
+        _ => return Err(Errno::ESRCH),
+    };
+
+    ptrace::kill(pid)?;
+    waitpid(pid, None)?;
+    signal_info
+}
+
+/// An idle process, killed when this is dropped.
+struct IdleProcess(Child);
+
+impl IdleProcess {
+    /// Starts this program so that it waits for a request.
+    fn waiting() -> io::Result<IdleProcess> {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg(clock::COMMAND).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        command.spawn().map(IdleProcess)
+    }
+
+    fn pid(&self) -> i32 {
+        i32::try_from(self.0.id()).expect("process numbers are small")
+    }
+}
+
+impl Drop for IdleProcess {
+    fn drop(&mut self) {
+        drop(self.0.kill());
+        drop(self.0.wait());
+    }
+}
+
+/// Checks that one thread of a running process can be stopped by a process that is not its parent.
+pub(crate) fn threads() -> CapabilityState {
+    let attempt = || -> anyhow::Result<()> {
+        let idle = IdleProcess::waiting()?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async {
+            let stopper = ThreadStopper::of(idle.pid()).await?.map_err(anyhow::Error::msg)?;
+            stopper.release().await;
+            Ok(())
+        })
+    };
+
+    match attempt() {
+        Ok(()) => CapabilityState::ok("single threads of a process can be stopped"),
+        Err(error) => {
+            CapabilityState::degraded(format!("cannot stop a single thread of a process: {error}"), ALLOW_PTRACE)
+        }
+    }
+}
+
+/// Checks that the memory limit of a running process can be changed.
+pub(crate) fn memory() -> CapabilityState {
+    let idle = IdleProcess::waiting().map_err(|error| error.to_string());
+    match idle.and_then(|idle| try_data_limit(idle.pid())) {
+        Ok(()) => CapabilityState::ok("the memory limit of a running process can be changed"),
+        Err(error) => CapabilityState::degraded(
+            format!("cannot change the memory limit of a running process: {error}"),
+            "run grudge with sudo",
+        ),
+    }
+}
+
+/// Checks that the known third-party systems are installed.
+fn systems() -> CapabilityState {
+    // A test installs a release by itself.
+    let all: Vec<System> = System::all().into_iter().filter(|system| system.release.is_none()).collect();
+    let missing = all.iter().filter_map(|system| match system.installed() {
+        Err(SystemError::Missing { system, file, install }) => {
+            Some((format!("{system} needs {}", file.display()), format!("{system}: {install}")))
+        }
+        _ => None,
+    });
+
+    let (why, install): (Vec<String>, Vec<String>) = missing.unzip();
+    if why.is_empty() {
+        let names = all.into_iter().map(|system| system.name).collect::<Vec<_>>();
+        return CapabilityState::ok(names.join(", "));
+    }
+
+    CapabilityState::degraded(why.join(", "), &install.join("\n"))
+}
+
+/// Checks that the clock of a running process can be changed.
+pub(crate) fn clocks() -> CapabilityState {
+    if !clock::IS_BUILT {
+        return CapabilityState::left_out("clock faults", "clocks");
+    }
+
+    let method = match clock::method() {
+        Ok(method) => method,
+        Err(why) => {
+            return CapabilityState::degraded(
+                why,
+                "clock faults need x86-64 and a kernel with a vDSO; all other faults work",
+            );
+        }
+    };
+
+    let attempt = || -> anyhow::Result<()> {
+        let idle = IdleProcess::waiting()?;
+        let shifted = ClockSettings { wall: OffsetFn::ahead(HOUR), ..ClockSettings::RIGHT };
+        let order = ClockCommand::Turn { dial: shifted, since: None };
+        let request = ClockRequest { pids: vec![idle.pid()], order, look: ClockReadOptions::default() };
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let answer = runtime.block_on(clock::ask(&request)).map_err(anyhow::Error::msg)?;
+        let seen = answer.seen.into_iter().next().context("no answer")?.map_err(anyhow::Error::msg)?;
+
+        // Half of the offset is enough to tell a shifted clock from a right one.
+        let is_shifted = |reading: &Reading| reading.clock == Clock::Realtime && reading.ahead.0 > HOUR / 2;
+        anyhow::ensure!(seen.readings.iter().any(is_shifted), "it still shows the right time");
+        Ok(())
+    };
+
+    match attempt() {
+        Ok(()) => CapabilityState::ok(method),
+        Err(error) => {
+            let why = error.to_string();
+            let why = why.trim_end_matches(clock::SEE_DOCTOR);
+            CapabilityState::degraded(format!("cannot change the clock of a process: {why}"), ALLOW_CLOCKS)
+        }
+    }
+}
+
+/// Checks that a FUSE filesystem can be mounted over a folder, as disk faults and power failures need it under each
+/// node's data.
+pub(crate) fn fuse() -> CapabilityState {
+    if !disk::IS_BUILT {
+        return CapabilityState::left_out("disk faults", "disks");
+    }
+
+    let attempt = |folder: &Path| -> anyhow::Result<()> {
+        let data = folder.join("data");
+        std::fs::create_dir(&data)?;
+
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async {
+            let disk = Disk::mount(Path::new(traceless::OWN_PROGRAM), &data, folder.join("log")).await?;
+            disk.unmount().await;
+            Ok(())
+        })
+    };
+
+    match traceless::with_folder(attempt) {
+        Ok(()) => CapabilityState::ok("FUSE works: disk faults and power failures can be injected"),
+        Err(error) => CapabilityState::degraded(
+            error.to_string(),
+            "disk faults and power failures need FUSE: run grudge with sudo, or `sudo modprobe fuse && sudo chmod a+rw \
+             /dev/fuse`",
+        ),
+    }
+}

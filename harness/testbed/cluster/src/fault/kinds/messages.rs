@@ -1,0 +1,239 @@
+//! Faults of single messages, chosen by their type. That is known for Maelstrom's nodes and for state machines.
+
+use std::fmt;
+
+use async_trait::async_trait;
+use clap::ValueEnum;
+use grudge_console::names::value_name;
+use grudge_system::System;
+use jiff::SignedDuration;
+use jiff::fmt::serde::duration::friendly::compact;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::cluster::maelstrom::{ANY_TYPE, MessageEffect, MessageRule, Router};
+use crate::cluster::{Cluster, ClusterState};
+use crate::fault::about::About;
+use crate::fault::active::ActiveFault;
+use crate::fault::definition::{Definition, Injection, MAX_DELAY, Site};
+use crate::fault::recovery::Recovery;
+use crate::fault::targets::{Resolved, Selector};
+use crate::fault::{Evidence, FaultError, Receipt, Targets};
+
+/// Messages of one type that these nodes send, or get from services, are dropped, delayed or duplicated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct MessageFault {
+    /// The nodes; all if absent.
+    #[serde(default = "all")]
+    pub targets: Targets,
+    /// What happens to the messages.
+    pub effect: MessageEffect,
+    /// Their type, or `*` for all between nodes; if absent, a random one that these nodes have sent to others.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// Set if the messages to and from Maelstrom's services pass, although they have that type.
+    #[serde(default, rename = "spare-services", skip_serializing_if = "std::ops::Not::not")]
+    pub spares_services: bool,
+    /// The number of messages after which the others pass; all are hit if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+    /// The delay of a late or second message; 1 s if absent.
+    #[serde(default = "default_delay", serialize_with = "compact::required")]
+    pub by: SignedDuration,
+}
+
+const NO_TYPES: &str =
+    "only the messages of Maelstrom's nodes and of simulated state machines have types; use the fault `packets`";
+
+fn all() -> Targets {
+    Targets::All
+}
+
+fn default_delay() -> SignedDuration {
+    SignedDuration::from_secs(1)
+}
+
+impl Definition for MessageFault {
+    const ABOUT: &'static About = &About {
+        simulated: Some("hit messages of"),
+        may_wait_in_vain: true,
+        must_be_named: true,
+        hits_dead_nodes: true,
+        ..About::new(
+            "messages",
+            "Drop, delay or duplicate the messages of one type between Maelstrom's nodes or simulated state machines",
+            (150, 110, 40),
+        )
+    };
+
+    type Target = Targets;
+
+    fn target(&self) -> &Targets {
+        &self.targets
+    }
+
+    fn target_mut(&mut self) -> &mut Targets {
+        &mut self.targets
+    }
+
+    /// Draws no duplicates, since Maelstrom makes none, and a program need not expect them.
+    fn draw(targets: Targets, rng: &mut ChaCha8Rng) -> MessageFault {
+        let effect = if rng.random() { MessageEffect::Drop } else { MessageEffect::Delay };
+        MessageFault { targets, effect, kind: None, spares_services: false, count: None, by: default_delay() }
+            .redraw(rng)
+    }
+
+    /// Reads an effect, and after further colons a type and targets: `drop:gossip:n1`.
+    fn parse(text: &str, rng: &mut ChaCha8Rng) -> Result<MessageFault, String> {
+        let mut parts = text.splitn(3, ':');
+        let effect = MessageEffect::from_str(parts.next().unwrap_or_default(), false);
+        let effect = effect.map_err(|_| "expected drop, delay or duplicate, as in messages:drop:TYPE:n1")?;
+
+        let kind = parts.next().filter(|kind| !kind.is_empty()).map(str::to_owned);
+        let targets = parts.next().map_or(Ok(all()), Selector::parse)?;
+        Ok(MessageFault { targets, effect, kind, spares_services: false, count: None, by: default_delay() }.redraw(rng))
+    }
+
+    fn selection(&self) -> String {
+        let targets = if self.targets == all() { String::new() } else { self.targets.to_string() };
+        let parts = [value_name(&self.effect), self.kind.clone().unwrap_or_default(), targets];
+        parts.join(":").trim_end_matches(':').to_owned()
+    }
+
+    fn redraw(&self, rng: &mut ChaCha8Rng) -> MessageFault {
+        let count = rng.random_ratio(1, 3).then(|| rng.random_range(1..=3));
+        MessageFault { count, by: SignedDuration::from_millis(50 << rng.random_range(0..7)), ..self.clone() }
+    }
+
+    fn likely_targets() -> Vec<(u32, Targets)> {
+        vec![(1, Targets::All), (1, Targets::One)]
+    }
+
+    fn check(&self) -> Result<(), &'static str> {
+        let is_in_range = self.by.is_positive() && self.by.unsigned_abs() <= MAX_DELAY;
+        if is_in_range && self.count != Some(0) {
+            Ok(())
+        } else {
+            Err("`count` must be above 0, and `by` above 0 and at most 60s")
+        }
+    }
+
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        match system.is_maelstrom() {
+            true => Ok(()),
+            false => Err(NO_TYPES.to_owned()),
+        }
+    }
+
+    fn fmt_parameters(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, " {}", value_name(&self.effect))?;
+        if let Some(count) = self.count {
+            write!(f, " {count}")?;
+        }
+        if let Some(kind) = &self.kind {
+            write!(f, " `{kind}`")?;
+        }
+
+        if self.effect == MessageEffect::Drop { Ok(()) } else { write!(f, " by {:#}", self.by) }
+    }
+
+    async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
+        let Some(router) = site.cluster.observer.router.clone().filter(|_| self.kind.is_some()) else {
+            return Injection::refused("these nodes have sent no message to another node yet");
+        };
+
+        let rule = self.rule(hit);
+        let names = site.state.names_of(hit.nodes());
+        let first_hit = rule.first_hit(names.clone());
+
+        router.add_rule(site.id, rule);
+        Injection::pending(ActiveRule { router, number: site.id, names }, first_hit)
+    }
+}
+
+impl MessageRule {
+    /// Returns the receipt of the first message that it hits. That fails if the rule and its clones are dropped before.
+    pub fn first_hit(&self, names: Vec<String>) -> impl Future<Output = Result<Receipt, FaultError>> + use<> {
+        let kind = self.kind.clone();
+        let mut hits = self.hits.subscribe();
+
+        async move {
+            let unused = FaultError::Inapplicable(format!("no message of type `{kind}` was sent meanwhile"));
+            let hit = *hits.wait_for(|hits| *hits > 0).await.map_err(|_| unused)?;
+            Ok(Receipt::new(names, Evidence::Messages { kind, hit }))
+        }
+    }
+
+    /// Returns the receipt of all that it has hit.
+    pub fn into_receipt(self, names: Vec<String>) -> Receipt {
+        let hit = *self.hits.borrow();
+        Receipt::new(names, Evidence::Messages { kind: self.kind, hit })
+    }
+}
+
+impl MessageFault {
+    /// Returns its rule for these targets. Without a type, that hits all messages between nodes.
+    pub fn rule(&self, hit: &Resolved) -> MessageRule {
+        MessageRule {
+            nodes: hit.nodes().to_vec(),
+            kind: self.kind.clone().unwrap_or_else(|| ANY_TYPE.to_owned()),
+            spares_services: self.spares_services || self.kind.as_deref().is_none_or(|kind| kind == ANY_TYPE),
+            effect: self.effect,
+            delay: self.by.unsigned_abs(),
+            limit: self.count.unwrap_or(u64::MAX),
+            hits: watch::Sender::new(0),
+        }
+    }
+
+    /// Gives it a type if it has none, so that a replay hits the same messages.
+    pub(in crate::fault) fn choose_type(&mut self, router: &Router, nodes: &[usize], rng: &mut ChaCha8Rng) {
+        if self.kind.is_none() {
+            // Maelstrom's services lose nothing, so a program need not expect more than a delay of them.
+            self.spares_services |= self.effect != MessageEffect::Delay;
+
+            let drawn = router.draw_type(nodes, self.spares_services, rng);
+            self.kind = drawn.map(|kind| if rng.random_ratio(1, 5) { ANY_TYPE.to_owned() } else { kind });
+        }
+    }
+}
+
+struct ActiveRule {
+    router: Router,
+    number: u64,
+    names: Vec<String>,
+}
+
+#[async_trait]
+impl ActiveFault for ActiveRule {
+    async fn recover(self: Box<Self>, _: &Cluster, _: &mut ClusterState) -> Result<Recovery, FaultError> {
+        let rule = self.router.remove_rule(self.number).expect("a fault ends once");
+        Ok(rule.into_receipt(self.names).into())
+    }
+
+    fn may_end_unmeasured(&self) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a fault hits a `write` of the first node to a peer, and one to a service.
+    fn hits_of(keys: &str) -> [bool; 2] {
+        let fault: MessageFault = toml::from_str(&format!("effect = 'drop'\n{keys}")).expect("a fault");
+        let rule = fault.rule(&Resolved::Nodes(vec![0]));
+        [true, false].map(|is_between_nodes| rule.hit(0, "write", is_between_nodes))
+    }
+
+    #[test]
+    fn services_are_hit_only_by_a_named_type_that_does_not_spare_them() {
+        assert_eq!(hits_of("type = 'write'"), [true, true]);
+        assert_eq!(hits_of("type = 'write'\nspare-services = true"), [true, false]);
+        assert_eq!(hits_of("type = '*'"), [true, false]);
+    }
+}

@@ -1,0 +1,291 @@
+//! The clients of a system: built-in ones for a known protocol or for HTTP, or its own program.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use grudge_console::exit::Failure;
+use grudge_linux::net::MAX_NODES;
+use grudge_nodes_core::replica::NodeId;
+use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
+use grudge_workloads::client_binding::ClientBinding;
+use grudge_workloads::planned::{self, Planner};
+use grudge_workloads::registry;
+
+use super::planner::PlannerProcess;
+use super::{Mistake, NO_PORT, System};
+
+/// The ability of a system to name its leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderDiscovery {
+    /// Nodes report their role.
+    Known,
+    /// Nodes do not report their role.
+    Unknown,
+}
+
+/// The way in which clients talk to a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientKind {
+    /// Clients of the harness speak this protocol.
+    Protocol(Protocol),
+    /// They make the requests of its table `[http]`.
+    Http,
+    /// The program of its key `client` makes the calls. A `protocol` then only asks nodes for their roles.
+    Program,
+}
+
+impl System {
+    /// Returns the way in which its clients talk.
+    pub fn client_kind(&self) -> ClientKind {
+        match self.protocol {
+            _ if !self.client.is_empty() => ClientKind::Program,
+            _ if self.http.is_some() => ClientKind::Http,
+            Some(protocol) => ClientKind::Protocol(protocol),
+            // A file with none of the three keys is refused.
+            None => ClientKind::Program,
+        }
+    }
+
+    /// Returns true if a program makes the calls, in place of the clients of the harness.
+    pub fn has_client_program(&self) -> bool {
+        self.client_kind() == ClientKind::Program
+    }
+
+    /// Returns the binding of its clients.
+    #[must_use]
+    pub fn client_binding(&self) -> ClientBinding {
+        match self.client_kind() {
+            ClientKind::Protocol(protocol) => ClientBinding::Protocol(protocol),
+            ClientKind::Http => {
+                let api = self.http_api().expect("it has the table");
+                ClientBinding::Http(Arc::new(api), Asks { leader: self.leader_query() })
+            }
+            // A client program that lists no workloads may be given any.
+            ClientKind::Program if self.workloads.is_empty() => {
+                ClientBinding::External(registry::list().iter().map(|info| info.name.to_owned()).collect(), self.asks())
+            }
+            ClientKind::Program => ClientBinding::External(self.workloads.clone(), self.asks()),
+        }
+    }
+
+    /// Checks that this build contains its replica and its clients.
+    ///
+    /// # Errors
+    /// A feature is off.
+    pub fn check_compiled(&self) -> Result<(), Failure> {
+        if let Some(replica) = self.replica {
+            grudge_nodes_catalog::check_compiled(replica)
+                .map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
+        }
+        if let Some(protocol) = self.protocol
+            && let Some(feature) = protocol.missing_feature()
+        {
+            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
+        }
+        Ok(())
+    }
+
+    /// Returns a connector that asks its nodes for their roles.
+    #[must_use]
+    pub fn asks(&self) -> Arc<dyn Connect> {
+        let inner = match self.protocol.filter(|protocol| protocol.is_compiled() && self.leader.is_none()) {
+            // The clients of any workload can ask for a role, so the first that fits is taken.
+            Some(protocol) => registry::all()
+                .find_map(|workload| protocol.clients(workload.operations(), workload.program))
+                .expect("every protocol has a workload"),
+            None => Arc::new(Asks { leader: self.leader_query() }),
+        };
+
+        // A group has a leader, so its nodes are asked even if no worker uses them.
+        let is_in_group = |id: u64| self.roles_of(id).any(|role| role.group);
+        let unused = (1..=MAX_NODES as u64).filter(|id| !self.serves_clients(*id) && !is_in_group(*id));
+        Arc::new(RoleQuery {
+            inner,
+            access: self.access(),
+            planner: self.has_client_program().then(|| Arc::new(PlannerProcess::of(self)) as _),
+            without_clients: unused.map(|id| NodeId(id).to_string()).collect(),
+        })
+    }
+
+    /// Returns true if the leader can be queried.
+    #[must_use]
+    pub fn leaders(&self) -> LeaderDiscovery {
+        match (self.protocol.filter(|protocol| protocol.tells_leader()), &self.leader) {
+            (None, None) => LeaderDiscovery::Unknown,
+            _ if self.replica.is_some_and(|replica| !replica.info().has_leader) => LeaderDiscovery::Unknown,
+            _ => LeaderDiscovery::Known,
+        }
+    }
+
+    /// Checks its client settings.
+    ///
+    /// # Errors
+    /// One sentence about the first error.
+    pub(super) fn check_clients(&self) -> Result<(), Mistake> {
+        let invalid = |keys: &'static [&'static str], sentence: &str| Err(Mistake::new(keys, sentence));
+        let has_program = !self.client.is_empty();
+
+        match (self.protocol, &self.http) {
+            (Some(_), Some(_)) => return invalid(&["http", "protocol"], "`protocol` and `http` cannot be combined"),
+            (None, None) if !has_program => {
+                return invalid(&[], "no client: add `protocol`, an `[http]` table or `client`");
+            }
+            _ => {}
+        }
+
+        if !has_program && !self.workloads.is_empty() {
+            return invalid(&["workloads"], "`workloads` can only be used with `client`");
+        }
+        if self.protocol.is_some_and(Protocol::tells_leader) && self.leader.is_some() {
+            return invalid(
+                &["leader", "protocol"],
+                "`leader` can only be used without a `protocol`, which can already ask for the leader",
+            );
+        }
+        if !has_program && self.login.is_some() && matches!(self.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper)) {
+            return invalid(
+                &["login", "protocol"],
+                "`login` is not supported with this `protocol`: use `cert` and `key` of `tls`, or a `client`",
+            );
+        }
+        if self.replica.is_none() && !self.settings.is_empty() {
+            return invalid(&["settings"], "`settings` can only be used with a built-in `replica`");
+        }
+
+        let known: Vec<&str> =
+            registry::all().map(|entry| entry.name).chain(has_program.then_some(planned::NAME)).collect();
+        if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
+        {
+            let sentence = format!("unknown workload `{unknown}`; the workloads are {}", known.join(", "));
+            let mistake = match self.workloads.iter().position(|name| name == unknown) {
+                Some(index) => Mistake::new(&["workloads"], sentence).in_entry(&index),
+                None => Mistake::new(&["workload"], sentence),
+            };
+            return Err(mistake);
+        }
+
+        if let Some(mistake) = self.http.as_ref().and_then(|api| api.first_mistake()) {
+            return Err(Mistake::new(&["http"], mistake.sentence).in_entry(&mistake.call));
+        }
+        if let Some(leader) = &self.leader {
+            leader.check().map_err(|why| Mistake::new(&["leader"], why))?;
+        }
+        Ok(())
+    }
+}
+
+/// Asks nodes for their roles with the system's credentials.
+struct RoleQuery {
+    inner: Arc<dyn Connect>,
+    access: Arc<Access>,
+    planner: Option<Arc<dyn Planner>>,
+    /// Nodes that need not speak the clients' protocol: they are ready when their port is open, if they have one.
+    without_clients: Vec<String>,
+}
+
+#[async_trait]
+impl Connect for RoleQuery {
+    async fn connect(&self, target: &Target) -> Result<Box<dyn Client>, String> {
+        self.inner.connect(target).await
+    }
+
+    async fn role(&self, target: &Target) -> Result<Role, String> {
+        if self.without_clients.contains(&target.node) {
+            return if target.address.port() == NO_PORT { Ok(Role::Equal) } else { Asks::default().role(target).await };
+        }
+        self.inner.role(&Target { access: Arc::clone(&self.access), ..target.clone() }).await
+    }
+
+    fn patience(&self) -> Duration {
+        self.inner.patience()
+    }
+
+    fn planner(&self) -> Option<Arc<dyn Planner>> {
+        self.planner.clone()
+    }
+
+    fn can(&self, f: &str) -> bool {
+        self.inner.can(f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    const HTTP: &str = "http.read.request = 'GET /{key}'\nhttp.write.request = 'PUT /{key}?to={value}'\n";
+
+    fn system(lines: &str) -> Result<System, String> {
+        let text = format!("name = 'x'\nabout = 'x'\nclient-port = 1\ncommand = ['x']\n{lines}");
+        System::parse(Path::new("/my/x.toml"), &text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_client_settings_determine_workloads_and_leader_discovery() {
+        let all = registry::list()
+            .iter()
+            .filter(|workload| workload.protocols().any(|protocol| protocol == registry::Protocol::Etcd))
+            .count();
+
+        let table = [
+            ("protocol = 'etcd'", true, all),
+            (HTTP, false, 1),
+            (&format!("{HTTP}http.reads = 'local'"), false, 4),
+            (&format!("{HTTP}leader = {{ request = 'GET /', is = 'yes' }}"), true, 1),
+            ("client = ['./c']\nworkloads = ['lock', 'set']", false, 3),
+            ("client = ['./c']\nworkloads = ['lock']\nleader = { request = 'GET /', is = 'yes' }", true, 1),
+            ("client = ['./c']", false, registry::list().len()),
+            ("client = ['./c']\nprotocol = 'etcd'", true, registry::list().len()),
+            ("client = ['./c']\nprotocol = 'etcd'\nworkloads = ['lock-unfenced']", true, 1),
+        ];
+
+        for (lines, leaders, workloads) in table {
+            let system = system(lines).unwrap_or_else(|error| panic!("{lines}: {error}"));
+            assert_eq!(system.leaders() == LeaderDiscovery::Known, leaders, "{lines}");
+            assert_eq!(system.client_binding().workloads().len(), workloads, "{lines}");
+        }
+    }
+
+    #[test]
+    fn invalid_client_settings_are_refused_in_one_sentence() {
+        let table = [
+            ("", "add `protocol`, an `[http]` table or `client`"),
+            (&format!("protocol = 'etcd'\n{HTTP}"), "cannot be combined"),
+            ("client = ['./c']\nworkloads = ['heap']", "unknown workload `heap`; the workloads are register, "),
+            ("protocol = 'etcd'\nworkloads = ['lock']", "`workloads` can only be used with `client`"),
+            ("protocol = 'etcd'\nleader = { request = 'GET /', is = 'yes' }", "`leader` can only be used without"),
+            ("client = ['c']\nworkloads = ['lock']\nleader.is = 1", "`leader` needs either `request` or `command`"),
+            (
+                "client = ['c']\nworkloads = ['lock']\nleader = { command = ['c'], is = 1, timeout = '31s' }",
+                "`timeout` of `leader` must be above 0 and at most 30s",
+            ),
+            (
+                "client = ['c']\nworkloads = ['lock']\nleader = { command = ['c'], port = 1, is = 1 }",
+                "only be used with `request`",
+            ),
+            ("http.read.request = 'GET /'\nhttp.write.request = 'PUT /{key}/{value}'", "has no placeholder `{key}`"),
+            ("http.read.request = 'GET'\nhttp.write.request = 'PUT /{key}/{value}'", "`GET` is not a request"),
+        ];
+
+        for (lines, sentence) in table {
+            let error = system(lines).expect_err(sentence);
+            assert!(
+                error.starts_with("/my/x.toml does not describe a system: ") && error.contains(sentence),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn here_is_the_folder_of_the_systems_file() {
+        let lines = "client = ['python3', '{here}/client.py']\nworkloads = ['lock']\nbeside = ['{here}/s']\n\
+                     environment = { CONFIG = '{here}/c' }\nleader = { command = ['{here}/role', '{ip}'], is = 'leader' }";
+        let system = system(lines).expect("a system");
+        assert_eq!(system.client, ["python3", "/my/client.py"]);
+        assert_eq!((&system.beside[0], &system.environment["CONFIG"]), (&"/my/s".to_owned(), &"/my/c".to_owned()));
+        assert_eq!(system.leader.map(|leader| leader.command), Some(vec!["/my/role".to_owned(), "{ip}".to_owned()]));
+    }
+}
