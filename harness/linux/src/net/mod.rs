@@ -23,13 +23,11 @@ mod reachability;
 mod sampler;
 pub mod switch;
 mod veth;
+pub mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
-
-use procfs::process::Process;
-use tokio::sync::Mutex;
 
 pub use address::{Link, Links, MAX_NODES, address};
 pub use connections::{Resets, try_reset};
@@ -40,11 +38,13 @@ use firewall::Firewall;
 pub use firewall::FirewallChoice;
 pub use host_firewall::{ExemptConnection, HostFirewall, find_restore};
 pub use packet_probe::{Burst, HEADER, MIN_PAYLOAD, Sample, Transfer};
+use procfs::process::Process;
 use reachability::{Addressing, LinkProbes};
 pub use reachability::{DeliveredLinks, ProbeSocket, REPEAT};
 pub use sampler::{Sampler, Samples, Wait};
 pub use switch::{BUCKET, LinkConditions, PacketCounters, QUEUE};
 use switch::{Ports, RunningSwitch};
+use tokio::sync::Mutex;
 pub use veth::inside;
 use veth::{Bridge, NodeNamespace};
 

@@ -1,17 +1,7 @@
-//! Decides which packets are lost, damaged, duplicated or delayed. Has no socket, thread or clock.
-//!
-//! Every directed link has a queue with its own conditions and random stream, so packet faults on one link do not
-//! depend on the traffic of another. In its queue a packet
-//!
-//! 1. is lost, or it finds the queue full (as in a router, and counted),
-//! 2. waits until the link's rate lets it pass: a token bucket,
-//! 3. may get one flipped bit, and may be duplicated,
-//! 4. is delayed by the fixed delay and a random jitter, in which packets keep their order;
-//! 5. or is held back longer than that, so that later packets overtake it.
+//! Holds packets until their [fate](crate::net::wire) lets them arrive. Has no socket, thread or clock.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
-use std::ops::Range;
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
@@ -20,15 +10,15 @@ use rand_chacha::ChaCha8Rng;
 use super::LinkConditions;
 use super::frame::Frame;
 use crate::net::address::Link;
+use crate::net::wire::{Dropped, Medium, Packet, Passage, Wire};
+pub use crate::net::wire::{HELD_BACK, QUEUE};
 
 /// The most packets that a queue holds, those waiting for a rate and those delayed together.
 const MAX_HELD: usize = 4096;
-/// Additional delay of a packet that is held back, in nanoseconds: 5 to 50 ms.
-pub const HELD_BACK: Range<u64> = 5_000_000..50_000_000;
 /// Bytes that may pass a rate-limited link at once after it was idle: two full packets.
 pub const BUCKET: u64 = 3_000;
-/// The longest that a packet waits for its link's rate, or the time that four buckets take if that is longer.
-pub const QUEUE: Duration = Duration::from_secs(1);
+
+const MEDIUM: Medium = Medium { bucket: BUCKET, delivers_damaged: true, resolution: 1 };
 
 /// Counters of packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -58,13 +48,9 @@ pub struct SwitchCore {
 
 struct LinkQueue {
     conditions: LinkConditions,
-    rng: ChaCha8Rng,
-    /// Departure of the last packet that keeps its order.
-    last: Duration,
+    wire: Wire,
     /// Departure of the last of all packets.
     latest: Duration,
-    /// Time from which the rate lets the next packet pass.
-    free: Duration,
     holds: usize,
 }
 
@@ -132,36 +118,32 @@ impl SwitchCore {
         let Some(queue) = self.queues.get_mut(&link) else { return self.pass(now, link, frame) };
         self.counters.seen += 1;
 
-        if queue.draw(queue.conditions.loss) {
-            self.counters.lost += 1;
-            return;
-        }
+        let Passage { arrival, is_damaged, is_late, is_duplicated } = match queue.fate(now, &frame) {
+            Ok(passage) => passage,
+            Err(Dropped::Lost) => {
+                self.counters.lost += 1;
+                return;
+            }
+            Err(Dropped::QueueFull) => {
+                self.counters.overflowed += 1;
+                return;
+            }
+        };
 
-        if queue.holds >= MAX_HELD || queue.is_congested(now) {
-            self.counters.overflowed += 1;
-            return;
-        }
-
-        if queue.draw(queue.conditions.corrupt) && frame.flip_bit(&mut queue.rng) {
+        if is_damaged && frame.flip_bit(&mut queue.wire.rng) {
             self.counters.damaged += 1;
         }
 
-        // The packet first waits for the link's rate, and its delay counts from then.
-        let passes = queue.passes(now, frame.packet().len() as u64);
-        let late = queue.draw(queue.conditions.late);
-        let due = if late { queue.held_back(passes) } else { queue.in_order(passes) };
-        let doubled = queue.draw(queue.conditions.duplicate);
-
-        queue.latest = queue.latest.max(due);
-        queue.holds += 1 + usize::from(doubled);
-        self.counters.late += u64::from(late);
-        self.counters.doubled += u64::from(doubled);
+        queue.latest = queue.latest.max(arrival);
+        queue.holds += 1 + usize::from(is_duplicated);
+        self.counters.late += u64::from(is_late);
+        self.counters.doubled += u64::from(is_duplicated);
 
         // Both copies are due at the same time, so the second follows the first directly.
-        if doubled {
-            self.hold(due, link, true, frame.clone());
+        if is_duplicated {
+            self.hold(arrival, link, true, frame.clone());
         }
-        self.hold(due, link, true, frame);
+        self.hold(arrival, link, true, frame);
     }
 
     /// Takes a packet that is exempt from packet faults: it leaves after all that are due.
@@ -214,11 +196,6 @@ impl SwitchCore {
     }
 }
 
-/// Returns the time that so many bytes take at a rate in kilobits a second.
-fn transmission_time(rate: u32, bytes: u64) -> Duration {
-    Duration::from_nanos(bytes * 8 * 1_000_000 / u64::from(rate.max(1)))
-}
-
 impl LinkQueue {
     fn new(seed: u64, (from, to): Link) -> LinkQueue {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -226,10 +203,8 @@ impl LinkQueue {
         rng.set_stream((from as u64) << 32 | to as u64);
         LinkQueue {
             conditions: LinkConditions::default(),
-            rng,
-            last: Duration::ZERO,
+            wire: Wire::new(MEDIUM, rng),
             latest: Duration::ZERO,
-            free: Duration::ZERO,
             holds: 0,
         }
     }
@@ -237,46 +212,18 @@ impl LinkQueue {
     /// Empties the queue and changes its conditions.
     fn begin(&mut self, conditions: LinkConditions) {
         self.conditions = conditions;
-        self.last = Duration::ZERO;
+        self.wire.clear();
         self.latest = Duration::ZERO;
-        self.free = Duration::ZERO;
         self.holds = 0;
     }
 
-    fn draw(&mut self, percent: u8) -> bool {
-        percent > 0 && self.rng.random_range(0..100) < percent
-    }
+    fn fate(&mut self, now: Duration, frame: &Frame) -> Result<Passage, Dropped> {
+        if self.holds >= MAX_HELD {
+            return Err(Dropped::QueueFull);
+        }
 
-    /// Returns the time at which the rate lets a packet of that length pass.
-    fn passes(&mut self, now: Duration, bytes: u64) -> Duration {
-        let Some(rate) = self.conditions.rate else { return now };
-
-        // An idle link saves up at most one bucket.
-        let earliest = now.saturating_sub(transmission_time(rate, BUCKET));
-        self.free = self.free.max(earliest) + transmission_time(rate, bytes);
-        self.free.max(now)
-    }
-
-    fn is_congested(&self, now: Duration) -> bool {
-        self.conditions.rate.is_some_and(|rate| self.free > now + QUEUE.max(transmission_time(rate, 4 * BUCKET)))
-    }
-
-    fn draw_delay(&mut self) -> Duration {
-        let jitter = u64::try_from(self.conditions.jitter.as_nanos()).unwrap_or(u64::MAX);
-        let by = if jitter == 0 { 0 } else { self.rng.random_range(0..=jitter) };
-        self.conditions.delay + Duration::from_nanos(by)
-    }
-
-    /// Draws the departure of a packet that does not overtake those before it.
-    fn in_order(&mut self, passes: Duration) -> Duration {
-        self.last = self.last.max(passes + self.draw_delay());
-        self.last
-    }
-
-    /// Draws the departure of a late packet. It leaves `last` unchanged, so that later packets overtake it.
-    fn held_back(&mut self, passes: Duration) -> Duration {
-        let in_order = self.last.max(passes + self.draw_delay());
-        in_order + Duration::from_nanos(self.rng.random_range(HELD_BACK))
+        let packet = Packet { sent: now, bytes: frame.packet().len() as u64, latency: Duration::ZERO };
+        self.wire.pass(packet, Some(&self.conditions))
     }
 }
 
