@@ -23,12 +23,11 @@
 //! remaining processes ([`keep`]). So has a *bare* one, whose nodes do without namespaces because the kernel refuses
 //! them.
 
-use std::fs;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
@@ -192,7 +191,7 @@ pub fn enter(network: Network) -> Result<Privilege, SandboxError> {
 
 /// Returns true if this process has entered a sandbox, so that its mounts end with it.
 pub fn is_entered() -> bool {
-    ENTERED.load(Ordering::SeqCst) || (crate::simulation::is_inside() && !is_bare())
+    ENTERED.load(Ordering::SeqCst) && !is_bare()
 }
 
 /// Does what [`enter`] does with a network of its own if the kernel allows that, and what [`keep`] does otherwise.
@@ -222,6 +221,11 @@ fn is_possible() -> Result<bool, SandboxError> {
     let status = waitpid(child, None).map_err(SandboxError::at("wait for a process"))?;
     restore_signals(&before)?;
     Ok(status == WaitStatus::Exited(child, 0))
+}
+
+/// Notes that the process which has started this one has put it into a sandbox, unless that is bare.
+pub(crate) fn inherit() {
+    ENTERED.store(true, Ordering::SeqCst);
 }
 
 /// Notes that the process which has started this one is [bare](is_bare), and keeps it.

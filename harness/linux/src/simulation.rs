@@ -138,6 +138,7 @@ pub enum Topic {
 /// Notes that this process was started by a world.
 pub fn enter() {
     IS_INSIDE.store(true, Ordering::SeqCst);
+    crate::sandbox::inherit();
 }
 
 /// Returns true if this process runs in a world.

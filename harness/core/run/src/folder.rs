@@ -4,7 +4,6 @@ use std::path::Path;
 
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Verdict;
-use grudge_linux::simulation;
 use grudge_reports::Results;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::BackendKind;
@@ -13,6 +12,14 @@ use grudge_testbed::store::{self, RunFolder};
 use jiff::Timestamp;
 
 use super::FinishedRun;
+
+/// When the report of a run is written.
+#[derive(Clone, Copy)]
+pub(super) enum Report {
+    Now,
+    /// The process that has made the folder has more to add, and writes it then.
+    Later,
+}
 
 /// Creates the folder of a run below `store`, with its test.
 pub(super) fn create(
@@ -27,15 +34,19 @@ pub(super) fn create(
 }
 
 /// Writes the results and the report. The folder must have the lanes by now, since the report reads them there.
-pub(super) fn finish(folder: RunFolder, results: Results, history: &PairedHistory<'_>) -> Result<FinishedRun, Failure> {
+pub(super) fn finish(
+    folder: RunFolder,
+    results: Results,
+    history: &PairedHistory<'_>,
+    report: Report,
+) -> Result<FinishedRun, Failure> {
     if results.verdict == Verdict::Valid {
         store::exchanges::discard_operations(folder.path());
     }
 
-    // The process that has started a simulated world has more to add, and writes the report.
-    match simulation::is_inside() {
-        true => store::write(&folder.results(), results.to_json()?.as_bytes())?,
-        false => results.write_paired(&folder, history)?,
+    match report {
+        Report::Later => store::write(&folder.results(), results.to_json()?.as_bytes())?,
+        Report::Now => results.write_paired(&folder, history)?,
     }
     Ok(FinishedRun { results, folder })
 }

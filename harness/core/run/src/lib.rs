@@ -105,5 +105,7 @@ pub fn test_with(
 pub fn test_in_world(folder: RunFolder) -> Result<(), Failure> {
     grudge_linux::simulation::enter();
     let run = PreparedRun::of_folder(folder)?;
-    session::on_runtime(|stop| run.run(stop)).map(drop)
+
+    // In a simulated world, only one thread runs at a time anyway.
+    session::on_runtime(tokio::runtime::Builder::new_current_thread(), |stop| run.run(stop)).map(drop)
 }

@@ -25,6 +25,7 @@ use grudge_workloads::workload::Workload;
 use jiff::Timestamp;
 
 use crate::deployment::{Deployment, RunningCluster};
+use crate::folder::Report;
 use crate::runner::caveats::Caveat;
 use crate::runner::{Run, RunResult, messages};
 use crate::{FinishedRun, client_programs, first_leader, folder, known, session, start_advice};
@@ -40,6 +41,7 @@ pub(crate) struct PreparedRun {
     /// The faults that this machine cannot inject.
     left_out: Vec<FaultKind>,
     row: Option<ExhibitFiles>,
+    report: Report,
 }
 
 impl PreparedRun {
@@ -69,7 +71,17 @@ impl PreparedRun {
 
         // The programs of a bundled test have been written beside it.
         system.resolve_here(folder.path()).context("cannot find the run's folder")?;
-        Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new(), row: None })
+        Ok(PreparedRun {
+            spec,
+            system,
+            workload,
+            deployment,
+            started,
+            folder,
+            left_out: Vec::new(),
+            row: None,
+            report: Report::Now,
+        })
     }
 
     /// Takes a run whose folder another process has made, after it has checked the test and installed the system.
@@ -79,7 +91,17 @@ impl PreparedRun {
         system.resolve_here(folder.path()).context("cannot find the run's folder")?;
 
         let (deployment, started) = (Deployment::Namespaces, Timestamp::now());
-        Ok(PreparedRun { spec, system, workload, deployment, started, folder, left_out: Vec::new(), row: None })
+        Ok(PreparedRun {
+            spec,
+            system,
+            workload,
+            deployment,
+            started,
+            folder,
+            left_out: Vec::new(),
+            row: None,
+            report: Report::Later,
+        })
     }
 
     /// Notes the faults that were left out of its test.
@@ -105,7 +127,7 @@ impl PreparedRun {
     }
 
     async fn perform(self, mut stop: Stop) -> Result<FinishedRun, Failure> {
-        let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out, row } = self;
+        let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out, row, report } = self;
         tracing::info!(seed = spec.seed, "running {}", spec.name());
         // On hosts the system is not installed here.
         let version = if deployment.is_local() { system.installed_version().await } else { None };
@@ -204,7 +226,7 @@ impl PreparedRun {
             .in_environment(environment)
             .with_leader_changes(leader_changes);
         let museum = row.map(|row| RowResult::of(row, &results, &folder, &mask));
-        folder::finish(folder, Results { messages: message_counts, museum, ..results }, &history)
+        folder::finish(folder, Results { messages: message_counts, museum, ..results }, &history, report)
     }
 }
 

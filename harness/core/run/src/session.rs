@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use grudge_linux::sandbox::{self, Network};
-use grudge_linux::simulation;
 use grudge_nodes::replica::bugs::Bug;
 use grudge_testbed::cluster::{Cluster, ClusterSpec, Node};
 use grudge_testbed::console::exit::Failure;
@@ -52,7 +51,7 @@ pub fn in_sandbox<T, F: Future<Output = Result<T, Failure>>>(
         Network::Callers => sandbox::keep(),
     };
     entered.map_err(|error| Failure::Harness(error.into()))?;
-    on_runtime(work)
+    on_runtime(Builder::new_multi_thread(), work)
 }
 
 /// Does the same for a test of this system, which goes without a sandbox if it can and the kernel refuses one.
@@ -69,14 +68,13 @@ pub(crate) fn in_sandbox_for<T, F: Future<Output = Result<T, Failure>>>(
     if sandbox::is_bare() {
         tracing::warn!("no namespaces can be created here, so the nodes are plain processes that share all files");
     }
-    on_runtime(work)
+    on_runtime(Builder::new_multi_thread(), work)
 }
 
 pub(super) fn on_runtime<T, F: Future<Output = Result<T, Failure>>>(
+    mut builder: Builder,
     work: impl FnOnce(Stop) -> F,
 ) -> Result<T, Failure> {
-    // In a simulated world, only one thread runs at a time anyway.
-    let mut builder = if simulation::is_inside() { Builder::new_current_thread() } else { Builder::new_multi_thread() };
     let runtime =
         builder.enable_all().build().context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
 

@@ -32,6 +32,6 @@ impl SimulatedRun {
         self.schedule.save(&folder.schedule())?;
         LaneWriter::create(&folder.lanes())?.append(self.lanes.iter().cloned())?;
 
-        folder::finish(folder, self.results(spec, started), &self.positions.resolve(&self.history))
+        folder::finish(folder, self.results(spec, started), &self.positions.resolve(&self.history), folder::Report::Now)
     }
 }

@@ -269,12 +269,11 @@ impl Disk {
     }
 
     async fn order(&self, order: DiskCommand) -> Result<DiskResponse, DiskError> {
-        if simulation::is_inside() {
+        let Some(line) = self.line.clone() else {
             let answer = simulation::ask(&Request::Disk(self.place.clone(), order));
             return answer.map_err(|error| DiskError::Failed { folder: self.folder.clone(), said: error.to_string() });
-        }
+        };
 
-        let line = Arc::clone(self.line.as_ref().expect("only its end takes it"));
         // In a task of its own: if the caller stops waiting, the response is read nevertheless.
         let execution = tasks::spawn(async move { line.lock().await.execute(&order).await });
         let silent = |cause: String| DiskError::Silent { folder: self.folder.clone(), cause };

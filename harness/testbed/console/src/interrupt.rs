@@ -56,6 +56,7 @@ extern "C" fn on_signal(number: i32) {
         && let Ok(number) = Signal::try_from(number)
     {
         // The signal is delivered when this handler returns, and ends the program.
+        // SAFETY: the default action runs no code of this process, and signal(2) may be called in a handler.
         let _ = unsafe { signal(number, SigHandler::SigDfl) }.and_then(|_| raise(number));
     }
 }

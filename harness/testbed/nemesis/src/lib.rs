@@ -18,7 +18,6 @@ use anyhow::{Result, anyhow};
 use futures::future::poll_immediate;
 use grudge_cluster::fault::FaultError;
 use grudge_console::stop::Stop;
-use grudge_linux::simulation;
 use grudge_workloads::generator::Overtime;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -49,8 +48,8 @@ pub use executor::{FaultExecutor, FaultLog, FaultTask};
 pub use fault_set::{FaultSelector, FaultSet, points};
 pub use fault_times::FaultTimes;
 pub use generator::FaultGenerator;
-use grudge_cluster::cluster::Observation;
 pub use grudge_cluster::cluster::{FailpointStop, NodeCondition};
+use grudge_cluster::cluster::{Observation, platform};
 pub use grudge_system::LeaderDiscovery;
 pub use operations::OperationTriggers;
 pub use repeat::{Repeat, unrolled};
@@ -204,7 +203,9 @@ impl Nemesis {
 
     /// In a simulation, a request for a role costs more than an operation, so few are made unless a step needs them.
     fn pace_role_requests(&self, scheduler: &FaultScheduler) {
-        if let Some(observer) = self.cluster.nodes_observer().filter(|_| simulation::is_inside()) {
+        if platform::current().skips_waits()
+            && let Some(observer) = self.cluster.nodes_observer()
+        {
             observer.poll.set_relaxed(!scheduler.counts_leaders_soon());
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use grudge_linux::mutex::lock;
-use grudge_linux::simulation;
+use grudge_linux::sandbox;
 use grudge_workloads::planned::{Planner, Refusals};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -75,9 +75,11 @@ impl Planner for PlannerProcess {
             return Ok(known.clone());
         }
 
-        // A real run has yet to enter its sandbox, to which the process would not follow.
+        // The process would not follow into a sandbox that the harness has yet to enter.
         let (process, description) = self.spawn()?;
-        *lock(&self.process) = simulation::is_inside().then_some(process);
+        if sandbox::is_entered() || sandbox::is_bare() {
+            *lock(&self.process) = Some(process);
+        }
 
         lock(&DESCRIPTIONS).insert(self.command.clone(), description.clone());
         Ok(description)

@@ -9,9 +9,10 @@ use anyhow::{Context, Result, anyhow};
 use grudge_checkers::history::History;
 use grudge_checkers::paired::OperationPositions;
 use grudge_checkers::verdict::Verdict;
-use grudge_linux::simulation::{self, Handicaps, Request};
+use grudge_linux::simulation::Handicaps;
 use grudge_nodes::replica::NodeId;
 use grudge_testbed::cluster::client::Clients;
+use grudge_testbed::cluster::platform;
 use grudge_testbed::cluster::recorder::{self, LiveState};
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::console::stop::{self, Stop, Stopper};
@@ -168,9 +169,7 @@ impl Run {
     /// The harness failed; this says nothing about the system.
     pub async fn execute(self, cluster: Arc<dyn Backend>, stop: Stop) -> Result<RunResult> {
         let mut recorded = self.record(&cluster, stop).await?;
-        if simulation::is_inside() {
-            recorded.options.handicaps = simulation::ask(&Request::Finish)?;
-        }
+        recorded.options.handicaps = platform::current().end_history()?;
         recorded.judge().await
     }
 
@@ -220,9 +219,7 @@ impl Run {
         let (rows, inbox) = mpsc::unbounded_channel();
         let mask = cluster.nodes_observer().map(|observer| observer.mask.clone()).unwrap_or_default();
         let history_file = HistoryFile::create(&self.history, mask)?;
-        if simulation::is_inside() {
-            simulation::tell(&Request::Begin)?;
-        }
+        platform::current().begin_history()?;
 
         // The run is cut short by a request from outside, or by the first violation.
         let (cutter, mut cut) = stop::pair();

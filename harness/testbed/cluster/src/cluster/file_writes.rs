@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use futures::future::BoxFuture;
-use grudge_linux::simulation::{self, Subscription, Topic};
+use grudge_linux::simulation::{Subscription, Topic};
 
+use super::platform;
 use super::tail::Tail;
 
 /// The writes to some files, from the moment of its creation.
 pub struct FileWrites(Option<Subscription>);
 
 impl FileWrites {
-    /// Subscribes to these files if this process runs in a world, and all of them exist.
+    /// Subscribes to these files if the platform reports writes, and all of them exist.
     pub fn to(paths: impl IntoIterator<Item = PathBuf>) -> FileWrites {
-        let subscribe = || Subscription::new(Topic::Writes(Vec::from_iter(paths))).ok();
-        FileWrites(simulation::is_inside().then(subscribe).flatten())
+        FileWrites(platform::current().subscribe(Topic::Writes(Vec::from_iter(paths))))
     }
 
     /// Waits until the readers of these files have something to read. Returns false at once if writes are not reported.

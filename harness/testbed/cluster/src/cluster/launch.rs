@@ -14,11 +14,11 @@ use grudge_linux::container::{
 use grudge_linux::disk::sync_calls;
 use grudge_linux::net::enter_namespace;
 use grudge_linux::seccomp::{Interceptor, Rule};
-use grudge_linux::simulation;
 use nix::unistd::Pid;
 use tokio::time::{Instant, timeout_at};
 
 use super::maelstrom::{NodePipes, Router};
+use super::platform::{self, Supervision};
 use super::start::{NodeStart, ReleaseAge};
 use super::tail::{complete_last_line, last_lines};
 use super::{ClusterError, assertions};
@@ -187,7 +187,8 @@ impl Launcher {
         }
 
         let program = &self.start.programs[&release];
-        let simulated_node = simulation::is_inside().then(|| self.start.node.index());
+        let supervision = platform::current().supervision(self.start.node.index());
+        let simulated_node = supervision.machine();
         let image = program.image.clone();
         let working_folder = self.start.service.working_folder.clone();
         let complete = Launch { predecessors, image, working_folder, simulated_node, ..launch.clone() };
@@ -217,12 +218,12 @@ impl Launcher {
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let pipes = router.map(|_| NodePipes::connect(&mut command, network)).transpose()?;
 
-        // A simulated world sees every call itself.
-        let mut started = if simulation::is_inside() {
-            container::start(command, launch.inside)?
-        } else {
-            let interceptor = Interceptor::install(&mut command, &self.rules(streams))?;
-            container::start_with(command, launch.inside, |init| self.handle_calls(interceptor, init))?
+        let mut started = match supervision {
+            Supervision::OnMachine(_) => container::start(command, launch.inside)?,
+            Supervision::ByHarness => {
+                let interceptor = Interceptor::install(&mut command, &self.rules(streams))?;
+                container::start_with(command, launch.inside, |init| self.handle_calls(interceptor, init))?
+            }
         };
 
         started.output = copy;

@@ -25,6 +25,7 @@ mod node;
 pub(crate) mod observe;
 mod observer;
 pub mod peer_connections;
+pub mod platform;
 pub mod process;
 pub mod ready;
 pub mod recorder;
@@ -54,8 +55,8 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use grudge_linux::container::{Machine, Scratch};
 use grudge_linux::disk::Disk;
 use grudge_linux::net::{MAX_NODES, Net, address};
+use grudge_linux::sandbox;
 use grudge_linux::tasks::join_all;
-use grudge_linux::{sandbox, simulation};
 use grudge_nodes_core::replica::NodeId;
 use grudge_system::{self as system, System};
 use grudge_workloads::client::{Access, Connect, Membership};
@@ -68,7 +69,7 @@ pub use observer::NodeObserver;
 use process::{Crashes, NodeProcess};
 pub(crate) use shared_state::{ClusterEnded, SharedState};
 pub use spec::{ClusterSpec, Preparation};
-use start::{DISK_LOG, NodeLocation, NodeStart, folder, starts};
+use start::{NodeLocation, NodeStart, folder, starts};
 use tokio::sync::Mutex;
 
 /// A running cluster. Its processes are killed when it is dropped.
@@ -149,13 +150,7 @@ impl Cluster {
             NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
-
-        // A simulated world is a network itself.
-        let net =
-            if has_network && !simulation::is_inside() { Some(Net::up(spec.nodes, switch_seed).await?) } else { None };
-        if let Some(net) = &net {
-            tracing::info!("firewall: {}", net.firewall_name().unwrap_or_else(|why| why));
-        }
+        let net = if has_network { platform::current().network(spec.nodes, switch_seed).await? } else { None };
 
         let mut scratch = scratch(&folder(&spec.dir)?)?;
         let nodes = join_all(starts.into_iter().map(|start| plan(start, &scratch, &spec.prepare))).await;
@@ -407,11 +402,7 @@ async fn plan(
         return Ok(PlannedNode { start, disk: None, machine });
     }
 
-    let exempt = NodeStart::files_of_harness();
-    let disk = match simulation::is_inside() {
-        true => Disk::attach(start.node.index(), home, &machine.disk(), exempt).await?,
-        false => Disk::mount_for_node(&this_binary()?, home, &machine.disk(), home.join(DISK_LOG), exempt).await?,
-    };
+    let disk = platform::current().disk(&start, &machine.disk()).await?;
     Ok(PlannedNode { start, disk: Some(disk), machine: Machine { has_disk_layer: true, ..machine } })
 }
 

@@ -1,20 +1,17 @@
 //! Waits until a node meets a condition, which its log or its role shows.
 
-use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use grudge_linux::simulation::{self, Request};
 use grudge_workloads::client::{Connect, Role};
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::file_writes::FileWrites;
 use super::node::Node;
 use super::tail::Tail;
-use super::{Countdown, NodeCondition, NodeEventKind, Observation, roles};
+use super::{Countdown, NodeCondition, NodeEventKind, Observation, platform, roles};
 
 /// Interval between two reads of the logs.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
@@ -101,10 +98,5 @@ async fn wait_for_role(mut countdown: Countdown, nodes: Vec<Node>, connect: Arc<
 /// own words for that, and a server may use the same for a request that it turns down.
 async fn is_closed(node: &Node) -> bool {
     let Some(address) = node.listener() else { return false };
-    if simulation::is_inside() {
-        return matches!(simulation::ask(&Request::Listens(address)), Ok(false));
-    }
-
-    let connected = timeout(ASK_INTERVAL, TcpStream::connect(address)).await;
-    matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+    platform::current().refuses(address, ASK_INTERVAL).await
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::select_all;
-use grudge_linux::simulation::{self, Subscription, Topic};
+use grudge_linux::simulation::{Subscription, Topic};
 use tokio::time::sleep;
 
-use super::{Countdown, NodeCondition, NodeEventKind, SharedState};
+use super::{Countdown, NodeCondition, NodeEventKind, SharedState, platform};
 
 /// Interval between two reads of the nodes' tables of connections.
 const READ_INTERVAL: Duration = Duration::from_millis(20);
@@ -18,11 +18,27 @@ const ESTABLISHED: &str = "01";
 
 /// Waits until the condition is met, and returns the node's name; forever if the cluster ends first.
 pub async fn wait(cluster: SharedState, condition: NodeCondition) -> String {
-    let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let mut countdown = Countdown::new(condition);
-    if simulation::is_inside() {
-        return wait_in_world(cluster, countdown).await;
+    let countdown = Countdown::new(condition);
+    let names = cluster.lock().await.map(|state| state.names()).unwrap_or_default();
+    let mut subscriptions = Vec::new();
+
+    for (node, name) in names.into_iter().enumerate() {
+        if countdown.concerns(&name)
+            && let Some(subscription) = platform::current().subscribe(Topic::Connections(node))
+        {
+            subscriptions.push((name, subscription));
+        }
     }
+
+    if subscriptions.is_empty() {
+        return poll_tables(cluster, countdown).await;
+    }
+    await_reports(&subscriptions, countdown).await
+}
+
+/// Finds new connections by comparing the kernel's tables.
+async fn poll_tables(cluster: SharedState, mut countdown: Countdown) -> String {
+    let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
 
     loop {
         let Ok(state) = cluster.lock().await else { return std::future::pending().await };
@@ -54,14 +70,9 @@ pub async fn wait(cluster: SharedState, condition: NodeCondition) -> String {
     }
 }
 
-/// Does the same in a simulated world, which reports each connection at once.
-async fn wait_in_world(cluster: SharedState, mut countdown: Countdown) -> String {
-    let names = cluster.lock().await.map(|state| state.names()).unwrap_or_default();
-    let concerned = names.into_iter().enumerate().filter(|(_, name)| countdown.concerns(name));
-    let subscribe = |(node, name)| Some((name, Subscription::new(Topic::Connections(node)).ok()?));
-    let subscriptions: Vec<(String, Subscription)> = concerned.filter_map(subscribe).collect();
-
-    while !subscriptions.is_empty() {
+/// Counts the connections that the platform reports for the nodes with these names.
+async fn await_reports(subscriptions: &[(String, Subscription)], mut countdown: Countdown) -> String {
+    loop {
         let waits = subscriptions.iter().map(|(_, subscription)| subscription.next().boxed());
         let (Ok(new), index, _) = select_all(waits).await else { break };
 

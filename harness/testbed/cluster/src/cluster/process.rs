@@ -13,7 +13,7 @@ use std::time::Duration;
 use grudge_linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use grudge_linux::disk::Disk;
 use grudge_linux::mutex::lock;
-use grudge_linux::{simulation, tasks};
+use grudge_linux::tasks;
 use grudge_system::SecretMask;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -27,7 +27,7 @@ use super::launch::{DiskContent, Launcher, Streams};
 use super::node::{Crash, Node};
 use super::start::{NodeStart, Program, ReleaseAge};
 use super::tail::{last_lines, last_words};
-use super::{ClusterError, NodeObserver};
+use super::{ClusterError, NodeObserver, platform};
 
 /// The crashes of a cluster, in the order in which they were noticed.
 pub type Crashes = Arc<Mutex<Vec<Crash>>>;
@@ -442,8 +442,7 @@ impl Supervisor {
             }
         };
 
-        // In a simulated world there is nobody else who could kill it.
-        let by_node = simulation::is_inside() || self.own_kills.explains(status);
+        let by_node = !platform::current().has_outsiders() || self.own_kills.explains(status);
         let killers = Killers { harness: self.killed.load(Ordering::SeqCst), node: by_node };
         let cause = lock(&self.excuses).cause(status, killers, Instant::now().into_std());
         match cause {

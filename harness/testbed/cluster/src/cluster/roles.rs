@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use grudge_linux::simulation;
 use grudge_linux::tasks::join_all;
 use grudge_workloads::client::{Connect, Peer, Role, Target};
 use tokio::time::Instant;
 
 use super::node::Node;
+use super::platform;
 
 /// The limits of the pause between two requests while a role is waited for.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
@@ -18,7 +18,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 ///
 /// In a simulation, a request may cost the start of a program and waiting costs nothing, so the pauses grow there.
 pub(crate) async fn pause(began: Instant) {
-    let pause = if simulation::is_inside() { began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE) } else { MIN_PAUSE };
+    let pause = if platform::current().skips_waits() { began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE) } else { MIN_PAUSE };
     tokio::time::sleep(pause).await;
 }
 

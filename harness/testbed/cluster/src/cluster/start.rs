@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use grudge_linux::container::Image;
 use grudge_linux::disk::DATA;
-use grudge_linux::simulation;
 use grudge_nodes_core::replica::NodeId;
 use grudge_system::{
     BackupProcedure, NodeCall, NodeContext, NodeRole, SecretMask, Service, System, SystemAction, Version,
@@ -19,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::node::Node;
 use super::spec::ClusterSpec;
-use super::{ClusterError, assertions};
+use super::{ClusterError, assertions, platform};
 
 /// The files of the harness in a node's folder.
 const LOG: &str = "log";
@@ -213,8 +212,7 @@ fn program(
 ) -> Result<Program, ClusterError> {
     let mut env = system.environment(context);
     env.extend(spec.env.clone());
-    if simulation::is_inside() {
-        let (name, value) = simulation::WITHOUT_RDRAND;
+    for &(name, value) in platform::current().environment() {
         env.insert(name.to_owned(), value.to_owned());
     }
 

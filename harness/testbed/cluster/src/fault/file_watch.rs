@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use grudge_linux::disk::{DiskError, Watch};
-use grudge_linux::simulation::{self, Subscription, Topic};
+use grudge_linux::simulation::Topic;
 use grudge_linux::tasks;
 use grudge_store::file_calls::FileCallRow;
 use tokio::task::AbortHandle;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::kinds::disk::disk_of;
 use super::{FaultError, ProcessState};
 use crate::cluster::attachment::Attachment;
-use crate::cluster::{Cluster, ClusterState, FileStop, SharedState};
+use crate::cluster::{Cluster, ClusterState, FileStop, SharedState, platform};
 
 /// The name of these triggers in errors.
 const TRIGGER: &str = "a trigger on a file";
@@ -166,7 +166,7 @@ async fn first_held(
     mut skipped: u64,
 ) -> Result<HeldCall, FaultError> {
     // Each look costs a simulation more than the time between two, so there it waits for a reason to look.
-    let held_calls = if simulation::is_inside() { Subscription::new(Topic::HeldCalls).ok() } else { None };
+    let held_calls = platform::current().subscribe(Topic::HeldCalls);
 
     loop {
         let mut state = cluster.lock().await?;

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use grudge_linux::net::Net;
-use grudge_linux::simulation;
 use grudge_linux::tasks::join_all;
 use rand_chacha::ChaCha8Rng;
 
@@ -11,7 +10,7 @@ use super::active::ActiveEntry;
 use super::definition::{Injection, Site};
 use super::recovery::Recovery;
 use super::targets::{ClientCandidates, ClientTargets, ClusterView, choose_leader, without_other_leaders};
-use super::{BackendKind, Fault, FaultError, Proof, Receipt, in_world};
+use super::{Fault, FaultError, Proof, Receipt, mechanisms};
 use crate::cluster::{Cluster, ClusterState};
 use crate::fault::kinds::client::until_held;
 use crate::fault::kinds::kill::start_again;
@@ -84,8 +83,7 @@ impl Cluster {
 
     /// Injects a fault, and returns as soon as it has acted.
     pub async fn begin_fault(&self, fault: &Fault, rng: &mut ChaCha8Rng) -> Result<BegunFault, FaultError> {
-        let backend = if simulation::is_inside() { BackendKind::Programs } else { BackendKind::Processes };
-        fault.check_backend(backend).map_err(FaultError::Inapplicable)?;
+        fault.check_backend(mechanisms::current().backend()).map_err(FaultError::Inapplicable)?;
 
         let leaders = self.look_for_targets(fault).await;
         let leader = match leaders.is_empty() {
@@ -116,11 +114,7 @@ impl Cluster {
 
         let id = state.faults_mut().next_id();
         let site = &mut Site { cluster: self, state: &mut state, rng, id };
-        let simulated = if simulation::is_inside() { in_world::inject(&fault, &hit, site) } else { None };
-        let Injection { fault: active, proof } = match simulated {
-            Some(injection) => injection,
-            None => fault.inject(&hit, site).await,
-        };
+        let Injection { fault: active, proof } = mechanisms::current().inject(&fault, &hit, site).await;
         let proof = proof.map(|proof| proof.timed_from(decided));
 
         let is_active = active.is_some();

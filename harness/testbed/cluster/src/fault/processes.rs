@@ -1,25 +1,18 @@
 //! Signals to the processes of a node, and their effects as /proc and wait(2) show them.
 
-use std::fs::File;
-use std::net::TcpStream;
-use std::os::fd::AsFd;
 use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 
 use grudge_linux::container::{describe_exit, threads};
-use grudge_linux::net::inside;
-use grudge_linux::sandbox;
-use grudge_linux::simulation::{self, Request};
 use grudge_linux::tasks::join_all;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use procfs::process::{ProcState, Task};
-use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{FaultError, ProcessState};
-use crate::cluster::ClusterState;
 use crate::cluster::process::{IncarnationHandle, NodeProcess};
+use crate::cluster::{ClusterState, platform};
 
 /// Time limit for a signal to show its effect; a thread inside fsync dies only after it, which takes long on a busy
 /// disk.
@@ -264,28 +257,12 @@ pub(super) async fn accepting(process: &IncarnationHandle, fault: &str) -> Resul
     }
 }
 
-/// Connects from inside the node's own network namespace: a partition may cut it off from the harness.
+/// Waits until a node accepts connections.
 async fn connectable(process: &IncarnationHandle) {
     let pid = process.pid();
     let Some(address) = process.listener else { return };
 
-    if simulation::is_inside() {
-        while !matches!(simulation::ask(&Request::Listens(address)), Ok(true)) {
-            sleep(CONNECT_INTERVAL).await;
-        }
-        return;
-    }
-
-    let connect = move || {
-        if sandbox::is_bare() {
-            return TcpStream::connect(address);
-        }
-
-        let namespace = File::open(format!("/proc/{pid}/ns/net"))?;
-        inside(namespace.as_fd(), || TcpStream::connect(address))
-    };
-
-    while !matches!(spawn_blocking(connect).await, Ok(Ok(_))) {
+    while !platform::current().accepts(pid, address).await {
         sleep(CONNECT_INTERVAL).await;
     }
 }

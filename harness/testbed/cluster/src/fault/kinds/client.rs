@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use grudge_linux::container::describe_exit;
-use grudge_linux::simulation::{self, Request};
 use nix::sys::signal::Signal;
 use procfs::process::{FDInfo, FDTarget};
 use rand_chacha::ChaCha8Rng;
@@ -25,7 +24,7 @@ use crate::fault::definition::{Definition, Injection, Site, weighted};
 use crate::fault::processes::{SIGNAL_TIMEOUT, Wanted, look_at, until_obeyed};
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
-use crate::fault::{ClientTargets, Evidence, FaultError, Preparation, ProcessState, Receipt, in_world};
+use crate::fault::{ClientTargets, Evidence, FaultError, Preparation, ProcessState, Receipt, mechanisms};
 
 /// Time limit for a new client to report that it is ready.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -134,9 +133,9 @@ struct HitClients {
 }
 
 /// One worker's client.
-struct HitClient {
-    name: String,
-    slot: ClientSlot,
+pub(in crate::fault) struct HitClient {
+    pub name: String,
+    pub slot: ClientSlot,
 }
 
 impl HitClients {
@@ -163,14 +162,7 @@ impl HitClients {
         let mut destroyed = Vec::new();
 
         for client in &self.clients {
-            let resets = if simulation::is_inside() {
-                let pids = client.slot.process().and_then(|process| process.pids().ok()).unwrap_or_default();
-                in_world::reset(&Request::ResetProcesses(pids), &self.fault)?
-            } else {
-                let resets = state.net()?.reset_connections(client.name.clone(), client.sockets(&self.fault)?).await;
-                resets.map_err(|cause| FaultError::failed(&self.fault, cause))?
-            };
-
+            let resets = mechanisms::current().reset_client(state, client, &self.fault).await?;
             if !resets.left.is_empty() {
                 let seen = format!("connections still open: {}", resets.left.join(", "));
                 return Err(FaultError::no_receipt(&self.fault, seen));
@@ -331,7 +323,7 @@ impl HitClient {
     }
 
     /// Returns the inodes of its open sockets.
-    fn sockets(&self, fault: &str) -> Result<BTreeSet<u64>, FaultError> {
+    pub fn sockets(&self, fault: &str) -> Result<BTreeSet<u64>, FaultError> {
         let process = self.slot.process().ok_or_else(|| FaultError::no_receipt(fault, self.ended()))?;
         let mut inodes = BTreeSet::new();
         for pid in process.pids().map_err(|cause| FaultError::failed(fault, cause))? {

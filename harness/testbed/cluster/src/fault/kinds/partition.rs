@@ -4,7 +4,7 @@
 
 use async_trait::async_trait;
 use grudge_linux::net::{Links, Net};
-use grudge_linux::{sandbox, simulation};
+use grudge_linux::sandbox;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -14,11 +14,10 @@ use crate::fault::about::{About, BackendKind};
 use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::evidence::NamedLink;
-use crate::fault::in_world::WorldLinks;
 use crate::fault::recovery::Recovery;
 use crate::fault::simulation::LinkFaults;
 use crate::fault::targets::{Resolved, arrow, ends};
-use crate::fault::{Evidence, FaultError, PartitionShape, Receipt};
+use crate::fault::{Evidence, FaultError, PartitionShape, Receipt, mechanisms};
 
 /// Number of links that an error lists.
 const MAX_LISTED: usize = 6;
@@ -160,9 +159,8 @@ pub struct Partitions<'a> {
 impl Partitions<'_> {
     fn of<'a>(cluster: &'a Cluster, state: &'a ClusterState) -> Result<Partitions<'a>, FaultError> {
         let links: &dyn LinkControl = match &cluster.observer.router {
-            _ if simulation::is_inside() && !sandbox::is_bare() => &WorldLinks,
-            Some(router) if state.net.is_none() => router,
-            _ => state.net()?,
+            Some(router) if sandbox::is_bare() => router,
+            _ => mechanisms::current().links(state)?,
         };
         Ok(Partitions { links, names: state.names(), cut: state.faults().cut_links() })
     }

@@ -1,6 +1,5 @@
 //! Power failures: processes die, and their disks lose all writes that were not fsynced.
 
-use grudge_linux::simulation::{self, Request};
 use grudge_linux::tasks::try_join_all;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -14,7 +13,7 @@ use crate::fault::kinds::disk::{disk_of, unproven};
 use crate::fault::kinds::kill::{DeadNodes, kill};
 use crate::fault::simulation::{NodeFaults, Outage};
 use crate::fault::targets::Resolved;
-use crate::fault::{Evidence, FaultError, PowerLoss, Preparation, ProcessState, Receipt, Targets};
+use crate::fault::{Evidence, FaultError, PowerLoss, Preparation, ProcessState, Receipt, Targets, mechanisms};
 
 /// The machines of these nodes lose their power, and start again at the end. The last record of a log may be torn.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,9 +73,8 @@ async fn cut_power(state: &ClusterState, nodes: &[usize], rng: &mut ChaCha8Rng) 
     let fault = format!("power {}", state.joined_names(nodes));
     let seeds: Vec<u64> = nodes.iter().map(|_| rng.next_u64()).collect();
 
-    // The real kernel closes the connections of a node that is killed. A machine without power says nothing.
-    for node in nodes.iter().filter(|_| simulation::is_inside()) {
-        simulation::tell(&Request::Unplug(*node)).map_err(|error| FaultError::failed(&fault, error))?;
+    for node in nodes {
+        mechanisms::current().unplug(*node).map_err(|error| FaultError::failed(&fault, error))?;
     }
 
     let killed = kill(state, nodes).await?;

@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, ClusterState};
 use crate::fault::about::About;
 use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, OtherFaults, Site};
-use crate::fault::in_world::receipt;
+use crate::fault::mechanisms::world::receipt;
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
 use crate::fault::{FaultError, Receipt, Targets};

@@ -1,7 +1,6 @@
 //! Resets: the connections between nodes are destroyed at one moment; new ones can be made.
 
 use async_trait::async_trait;
-use grudge_linux::simulation::{self, Request};
 use grudge_system::System;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -12,7 +11,7 @@ use crate::fault::active::ActiveFault;
 use crate::fault::definition::{Definition, Injection, Site};
 use crate::fault::recovery::Recovery;
 use crate::fault::targets::Resolved;
-use crate::fault::{Evidence, FaultError, Receipt, Targets, in_world};
+use crate::fault::{Evidence, FaultError, Receipt, Targets, mechanisms};
 
 /// The connections of these nodes with other nodes are reset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,10 +52,7 @@ impl Definition for ResetFault {
 async fn reset(state: &ClusterState, nodes: &[usize]) -> Result<Receipt, FaultError> {
     let names = state.joined_names(nodes);
     let fault = format!("reset of {names}");
-    let resets = match simulation::is_inside() {
-        true => in_world::reset(&Request::ResetNodes(nodes.to_vec()), &fault)?,
-        false => state.net()?.reset(nodes).await.map_err(|error| FaultError::failed(&fault, error))?,
-    };
+    let resets = mechanisms::current().reset_nodes(state, nodes, &fault).await?;
 
     if resets.destroyed.is_empty() {
         return Err(FaultError::Inapplicable(format!("{names} has no connection to another node")));

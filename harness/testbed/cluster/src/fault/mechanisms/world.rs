@@ -13,13 +13,16 @@ use grudge_linux::tasks::try_join_all;
 use rand::seq::IndexedRandom;
 use tokio::time::sleep;
 
-use super::active::ActiveFault;
-use super::definition::{Injection, Site};
-use super::recovery::Recovery;
-use super::simulation::LinkFaults;
-use super::targets::Resolved;
-use super::{Evidence, Fault, FaultError, LinkControl, Receipt, SimulatedEffect};
+use super::Mechanisms;
+use crate::cluster::platform::{Kernel, World};
 use crate::cluster::{Cluster, ClusterState};
+use crate::fault::active::ActiveFault;
+use crate::fault::definition::{Injection, Site};
+use crate::fault::kinds::client::HitClient;
+use crate::fault::recovery::Recovery;
+use crate::fault::simulation::LinkFaults;
+use crate::fault::targets::Resolved;
+use crate::fault::{BackendKind, Evidence, Fault, FaultError, LinkControl, Receipt, SimulatedEffect};
 
 /// The points of which a fault `thread` draws one.
 const STALL_POINTS: [StallPoint; 4] = [StallPoint::Lock, StallPoint::Lock, StallPoint::Fsync, StallPoint::Send];
@@ -28,31 +31,56 @@ const STALL_POINTS: [StallPoint; 4] = [StallPoint::Lock, StallPoint::Lock, Stall
 const STALL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const STALL_LOOKS: usize = 50;
 
-/// Injects a fault, if it is one of these.
-pub(super) fn inject(fault: &Fault, hit: &Resolved, site: &mut Site<'_>) -> Option<Injection> {
-    let nodes = hit.nodes().to_vec();
-    let receipt = receipt(fault.kind().about().simulated.unwrap_or_default(), site.state.names_of(&nodes));
-    let proven = |applied: io::Result<()>| {
-        applied.map(|()| receipt).map_err(|error| FaultError::failed(&fault.to_string(), error))
-    };
+#[async_trait]
+impl Mechanisms for World {
+    fn backend(&self) -> BackendKind {
+        BackendKind::Programs
+    }
 
-    Some(match fault {
-        Fault::Packets(_) => {
-            let treated = TreatedLinks { fault: fault.clone(), hit: hit.clone() };
-            let applied = treat_links(site.state, Some(&treated));
-            Injection::partial(treated, proven(applied))
+    async fn inject(&self, fault: &Fault, hit: &Resolved, site: &mut Site<'_>) -> Injection {
+        let nodes = hit.nodes();
+        match fault {
+            Fault::Packets(_) => {
+                let treated = TreatedLinks { fault: fault.clone(), hit: hit.clone() };
+                let applied = treat_links(site.state, Some(&treated));
+                Injection::partial(treated, begun(fault, applied, site.state, nodes))
+            }
+            Fault::Clock(clock) => {
+                let applied = set_clocks(nodes, clock.settings());
+                Injection::partial(WrongClocks(nodes.to_vec()), begun(fault, applied, site.state, nodes))
+            }
+            Fault::Thread(_) => stall_threads(nodes.to_vec(), site),
+            _ => Kernel.inject(fault, hit, site).await,
         }
-        Fault::Clock(clock) => {
-            let applied = set_clocks(&nodes, clock.settings());
-            Injection::partial(WrongClocks(nodes), proven(applied))
-        }
-        Fault::Thread(_) => stall_threads(nodes, site),
-        _ => return None,
-    })
+    }
+
+    fn links<'s>(&self, _state: &'s ClusterState) -> Result<&'s dyn LinkControl, FaultError> {
+        Ok(&WorldLinks)
+    }
+
+    async fn reset_nodes(&self, _state: &ClusterState, nodes: &[usize], fault: &str) -> Result<Resets, FaultError> {
+        reset(&Request::ResetNodes(nodes.to_vec()), fault)
+    }
+
+    async fn reset_client(&self, _state: &ClusterState, client: &HitClient, fault: &str) -> Result<Resets, FaultError> {
+        let pids = client.slot.process().and_then(|process| process.pids().ok()).unwrap_or_default();
+        reset(&Request::ResetProcesses(pids), fault)
+    }
+
+    fn unplug(&self, node: usize) -> io::Result<()> {
+        // A machine without power says nothing to its peers.
+        simulation::tell(&Request::Unplug(node))
+    }
+}
+
+/// Reports the beginning of a fault of these nodes.
+fn begun(fault: &Fault, applied: io::Result<()>, state: &ClusterState, nodes: &[usize]) -> Result<Receipt, FaultError> {
+    applied.map_err(|error| FaultError::failed(&fault.to_string(), error))?;
+    Ok(receipt(fault.kind().about().simulated.unwrap_or_default(), state.names_of(nodes)))
 }
 
 /// Creates the receipt of an exact effect, which needs no measurement.
-pub(super) fn receipt(verb: &str, nodes: Vec<String>) -> Receipt {
+pub(in crate::fault) fn receipt(verb: &str, nodes: Vec<String>) -> Receipt {
     Receipt::new(nodes, Evidence::Simulated(SimulatedEffect { verb: verb.to_owned(), links: None }))
 }
 
@@ -63,7 +91,7 @@ fn healed(undone: io::Result<()>, state: &ClusterState, nodes: &[usize]) -> Resu
 }
 
 /// The links of the world.
-pub(super) struct WorldLinks;
+struct WorldLinks;
 
 #[async_trait]
 impl LinkControl for WorldLinks {
@@ -77,7 +105,7 @@ impl LinkControl for WorldLinks {
 }
 
 /// Resets the connections that a request names.
-pub(super) fn reset(request: &Request, fault: &str) -> Result<Resets, FaultError> {
+fn reset(request: &Request, fault: &str) -> Result<Resets, FaultError> {
     let destroyed = simulation::ask(request).map_err(|error| FaultError::failed(fault, error))?;
     Ok(Resets { destroyed, left: Vec::new() })
 }
