@@ -143,7 +143,7 @@ fuzz: cargo
 
 # After a change of nodes/etcd/proto/: the Rust code that is generated from it.
 proto: cargo
-	cargo run -p grudge-nodes-etcd --locked --features generate --example generate-etcd-api
+	cargo run -p grudge-etcd-api --locked --features generate --example generate-etcd-api
 
 build: cargo
 	cargo build --release --locked --bin grudge

@@ -21,7 +21,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::check::Check;
 use crate::client::{Program, Reads};
 use crate::generator::{Boxed, Build, Generator, Next, Worker};
-use crate::operation::{Declaration, Invocation};
+use crate::operation::{Declaration, Invocation, RECONFIGURE};
 use crate::register;
 use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
@@ -40,17 +40,13 @@ pub(crate) const RECONFIG: WorkloadInfo = WorkloadInfo {
     build,
 };
 
-/// The name of the operation. Its value lists the numbers of the new voters. When it is `ok`, the value also has the
-/// version of the configuration that it has replaced: `{"voters": [1, 4], "replaced": 7}`.
-pub(crate) const OPERATION: &str = "reconfig";
-
 /// The milliseconds between two changes of one client. Most are shorter than the time that a leader needs to notice
 /// that it is cut off.
 const PAUSE_MS: Range<u64> = 100..1000;
 
 fn build(setup: &Setup<'_>) -> Behaviour {
     let registers = register::behaviour(setup, Reads::Linearizable, false);
-    let Behaviour { main, liveness, mut checks } = registers.passing_over(OPERATION);
+    let Behaviour { main, liveness, mut checks } = registers.passing_over(RECONFIGURE);
     let options = setup.options;
     let nodes = options.nodes();
 
@@ -94,11 +90,11 @@ impl Generator<Invocation> for WithChanges {
         }
 
         *due = now + Duration::from_millis(self.rng.random_range(PAUSE_MS));
-        Next::Op(Invocation::new(OPERATION).with(self.draw_voters(worker)))
+        Next::Op(Invocation::new(RECONFIGURE).with(self.draw_voters(worker)))
     }
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
-        if event.f != OPERATION {
+        if event.f != RECONFIGURE {
             self.registers.update(now, worker, event);
         }
     }
@@ -109,7 +105,7 @@ impl Generator<Invocation> for WithChanges {
 fn check(history: &PairedHistory<'_>) -> Diagnosis {
     let mut replacers: BTreeMap<i64, Operation<'_>> = BTreeMap::new();
 
-    for change in history.operations().iter().filter(|it| it.f() == OPERATION && it.outcome() == Outcome::Ok) {
+    for change in history.operations().iter().filter(|it| it.f() == RECONFIGURE && it.outcome() == Outcome::Ok) {
         let Some(replaced) = change.completion.and_then(|end| end.value["replaced"].as_i64()) else { continue };
         if let Some(other) = replacers.insert(replaced, *change) {
             let reason = format!("{} and {} both replaced version {replaced:#x}", other.events(), change.events());

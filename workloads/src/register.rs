@@ -27,13 +27,12 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::check::{Check, INFORMATIONAL};
-use crate::client::Program;
-use crate::client::Reads;
+use crate::client::single_row::SingleRow;
+use crate::client::{Program, Reads};
 use crate::generator::{Build, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::{Declaration, Invocation, STRANGE_VALUE};
-use crate::transactions::single_row::SingleRow;
 use crate::workload::{Behaviour, Options, RETRY_PAUSE, Setup, WorkloadInfo};
 
 /// The operations of all workloads of registers.

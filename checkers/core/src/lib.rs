@@ -9,5 +9,6 @@ pub mod limits;
 pub mod mentions;
 pub mod parameters;
 pub mod profile;
+pub mod transactions;
 pub mod verdict;
 pub mod xml;

@@ -152,7 +152,14 @@ impl Told {
     /// Checks whether the history is linearizable by this model; `unknown` if a step could not be computed.
     #[must_use]
     pub fn judge(&self, tape: &dyn Tape, limits: &Limits) -> Judgement {
-        self.checking(|| self.confirm(judge_all(linearizability::begin(self.clone(), limits), tape)))
+        self.checking(|| self.confirm(judge_all(self.begin(limits), tape)))
+    }
+
+    /// Begins a check with the search that this crate has compiled already. Its judgement has to be confirmed.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn begin(&self, limits: &Limits) -> Box<dyn Checking> {
+        linearizability::begin(self.clone(), limits)
     }
 
     /// Withdraws a judgement if a step could not be computed.

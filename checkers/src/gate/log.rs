@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use grudge_checkers_history::log::OperationLog;
-use grudge_checkers_history::{Action, Event, Kind, is_false};
+use grudge_checkers_history::{Action, Event, Kind, by_number, is_false};
 
 use super::initial::{self, Filling};
 use super::refusals::{RefusalTally, Refusals};
@@ -55,7 +55,7 @@ impl LogGate {
 /// Whether the numbers of a lock are tokens shows in their order, which the rows of a log need not have.
 fn guess_in_order_of_time(log: &OperationLog) -> Guess {
     let mut ops = Vec::from_iter(log.ops());
-    ops.sort_by_key(|op| log.op(*op).end);
+    by_number::sort(&mut ops, |op| log.op(*op).end);
 
     let mut guess = Guess::default();
     for event in ops.into_iter().flat_map(|op| log.events_of(op)) {

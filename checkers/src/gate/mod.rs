@@ -35,7 +35,6 @@ use grudge_checkers_core::verdict::Verdict;
 pub use grudge_checkers_history::assumed::{Assumed, Choice, FalseAnswers};
 pub use grudge_checkers_history::time_jump::TimeJump;
 use grudge_checkers_history::{Event, ReadError, Tape};
-use grudge_checkers_linearizability::linearizability;
 use grudge_checkers_linearizability::model::Told;
 use grudge_checkers_linearizability::verify::Proof;
 pub(crate) use log::LogGate;
@@ -166,7 +165,7 @@ impl Criterion {
     fn begin(&self, assumptions: &Assumptions, limits: &Limits) -> Box<dyn Checking> {
         match self {
             Criterion::Checker(checker) => checker.begin_assuming(assumptions, limits),
-            Criterion::Program(model) => linearizability::begin(model.clone(), limits),
+            Criterion::Program(model) => model.begin(limits),
         }
     }
 

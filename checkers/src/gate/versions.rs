@@ -11,6 +11,7 @@ use grudge_checkers_core::profile::Profile;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Action, Event, History, Operation, Outcome, ReadError, Tape, by_key};
+use grudge_checkers_linearizability::model::argument;
 
 use super::{Assumption, Assumptions};
 use crate::checker::Checker;
@@ -119,8 +120,8 @@ impl VersionedKeys {
 /// Returns the reason why the versions of one key may not order its writes.
 fn flaw(operations: &[Operation<'_>]) -> Option<&'static str> {
     let deletes = |operation: &Operation<'_>| match Action::of(operation.f()) {
-        Some(Action::Overwrite) => grudge_checkers_linearizability::model::argument(operation).is_null(),
-        Some(Action::Swap) => grudge_checkers_linearizability::model::argument(operation)[1].is_null(),
+        Some(Action::Overwrite) => argument(operation).is_null(),
+        Some(Action::Swap) => argument(operation)[1].is_null(),
         _ => false,
     };
     if operations.iter().any(|operation| operation.outcome() != Outcome::Fail && deletes(operation)) {

@@ -62,7 +62,6 @@ use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::History;
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_linearizability::linearizability;
 use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 use guarantees::GuaranteeVerdicts;
 use record::RegisterRecord;
@@ -349,8 +348,16 @@ fn remaining(limits: &Limits, since: Instant) -> Limits {
 /// With versions, a linearization has to keep their order, too. If all operations have a place in it, no search is
 /// needed; otherwise a search by values can only show that there is no linearization.
 fn linearizable(history: &History, record: &RegisterRecord<'_>, rules: &RegisterRules, limits: &Limits) -> Verdict {
-    let by_values = || linearizability::check(history, &registers(rules), limits);
+    let by_values = || search_by_values(history, rules, limits);
     if record.versioned { by_versions(record, OrderMode::RealTime, by_values) } else { by_values() }
+}
+
+fn search_by_values(history: &History, rules: &RegisterRules, limits: &Limits) -> Verdict {
+    let mut checking = registers(rules).begin(limits);
+    for event in &history.events {
+        checking.push(event);
+    }
+    checking.finish(history).verdict
 }
 
 fn sequential(record: &RegisterRecord<'_>, guarantees: &GuaranteeVerdicts, limits: &Limits) -> Verdict {

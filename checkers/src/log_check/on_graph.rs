@@ -7,7 +7,7 @@ use grudge_checkers_core::profile::OrderUse;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::log::Timeline;
 use grudge_checkers_history::order::{HappenedBefore, OpId};
-use grudge_checkers_history::{Event, History, Kind, Operation, Tape};
+use grudge_checkers_history::{Event, History, Kind, Operation, Tape, by_number};
 use grudge_checkers_linearizability::graph::{Bounds, Found, GAVE_UP, GraphSearch, Objects};
 use grudge_checkers_linearizability::model::Named;
 use grudge_checkers_linearizability::verify::Proof;
@@ -150,7 +150,7 @@ impl Trial<'_> {
         let events = timeline.pick(&timeline.positions(ops)).unwrap_or_default();
         let history = History { events };
         let mut operations = history.operations().unwrap_or_default();
-        operations.sort_by_key(|operation| timeline.op_at(operation.invoke.index as usize));
+        by_number::sort(&mut operations, |operation| timeline.op_at(operation.invoke.index as usize));
 
         let mut judgement = Judgement::bare(Verdict::Invalid { witness: search.witness(ops, &operations) }, 0);
         judgement.deciders.insert(Decider::Graph, 1);

@@ -7,6 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use grudge_checkers_history::by_number;
+
 use super::components::components;
 use super::constraints::{Conflict, Constraints, Edge, NO_READER, Requirement};
 use super::cycles::ALL;
@@ -207,7 +209,7 @@ struct EdgeIndex {
 impl EdgeIndex {
     fn new(nodes: usize, edges: Vec<Edge>) -> EdgeIndex {
         let mut out: Vec<u32> = (0..number(edges.len())).collect();
-        out.sort_by_key(|&edge| edges[edge as usize].from);
+        by_number::sort(&mut out, |&edge| edges[edge as usize].from);
 
         let start = |node: usize| number(out.partition_point(|&edge| (edges[edge as usize].from as usize) < node));
         let starts = (0..=nodes).map(start).collect();

@@ -23,6 +23,7 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_history::by_number;
 use rustc_hash::FxHashMap;
 
 use super::anomaly::{Anomaly, Class, Scope};
@@ -284,7 +285,7 @@ impl CycleSearch<'_> {
     /// Sorts edges by how far they go back in time: most dependencies go forward, and a cycle has to come back.
     fn sort_backward(&self, mut edges: Vec<(u32, usize)>) -> Vec<usize> {
         let call = |node: u32| self.txns.get(self.names[node as usize] as usize).map_or(u32::MAX, |txn| txn.call);
-        edges.sort_by_key(|&(from, edge)| i64::from(call(self.graph.target(edge))) - i64::from(call(from)));
+        by_number::sort(&mut edges, |&(from, edge)| i64::from(call(self.graph.target(edge))) - i64::from(call(from)));
         edges.into_iter().map(|(_, edge)| edge).collect()
     }
 

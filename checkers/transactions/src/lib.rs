@@ -26,7 +26,6 @@
 //! itself times the number of processes. The others are NP-complete (Papadimitriou, "The serializability of concurrent
 //! database updates", 1979), but histories of real systems are mostly decided at once.
 
-mod anomaly;
 mod collector;
 mod components;
 mod constraints;
@@ -37,8 +36,6 @@ mod dependencies;
 mod explain_dependency;
 mod explain_level;
 mod facts;
-mod isolation;
-mod kind;
 mod known_order;
 mod links;
 mod lists;
@@ -73,6 +70,7 @@ use facts::Facts;
 use grudge_checkers_core::diagnosis::{AnomalyName, Diagnosis};
 use grudge_checkers_core::judgement::{Checking, Decider, Judgement, Linearization};
 use grudge_checkers_core::limits::Limits;
+use grudge_checkers_core::transactions::{anomaly, isolation, kind};
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::{Event, Outcome, Tape};
 use isolation::DataModel;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use grudge_checkers_core::diagnosis::{Diagnosis, Violation};
 use grudge_checkers_core::verdict::{Verdict, Witness};
-use grudge_checkers_history::{Event, Process, ReadError, Tape};
+use grudge_checkers_history::{Event, Process, ReadError, Tape, by_number};
 
 use super::anomaly::Anomaly;
 use super::cycles::FoundCycles;
@@ -148,7 +148,7 @@ pub(super) fn findings(
         findings.push(finding(anomaly, components, &reason, shown, Some(cycle)));
     }
 
-    findings.sort_by_key(|finding| finding.anomaly);
+    by_number::sort(&mut findings, |finding| finding.anomaly);
     findings
 }
 

@@ -5,18 +5,18 @@ mod support;
 
 use grudge_system::System;
 use serde_json::{Value, json};
-use support::{CLIENT_TABLES, assert_current, derive, with_tables};
+use support::{assert_current, derive};
 
 use crate::spec::TestSpec;
 
 fn system_schema() -> Value {
-    let mut schema = with_tables(derive::<System>(), CLIENT_TABLES);
+    let mut schema = derive::<System>();
     allow_like(&mut schema);
     schema
 }
 
 fn test_schema() -> Value {
-    let mut schema = with_tables(derive::<TestSpec>(), CLIENT_TABLES);
+    let mut schema = derive::<TestSpec>();
     allow_like(&mut schema["definitions"]["System"]);
 
     // This key becomes a part of the system before the test is read.

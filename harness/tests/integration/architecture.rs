@@ -8,67 +8,128 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness lives in the workspace").to_path_buf()
 }
 
-/// Returns the names in one table of a member's manifest.
-fn dependencies(member: &str, table: &str) -> BTreeSet<String> {
-    let path = root().join(member).join("Cargo.toml");
-    let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let manifest: toml::Table = text.parse().unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    match manifest.get(table).and_then(toml::Value::as_table) {
-        Some(names) => names.keys().cloned().collect(),
-        None => BTreeSet::new(),
-    }
+fn manifest(folder: &str) -> toml::Table {
+    let path = root().join(folder).join("Cargo.toml");
+    read(&path).parse().unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
+
+/// Returns the folders of the crates in or below a folder.
+fn members(below: &str) -> Vec<String> {
+    let all: Vec<String> = manifest(".")["workspace"]["members"].clone().try_into().expect("a list of folders");
+    let members = Vec::from_iter(all.into_iter().filter(|member| Path::new(member).starts_with(below)));
+
+    assert!(!members.is_empty(), "{below} has no crate");
+    members
+}
+
+/// Returns the names of what a member needs to be built.
+fn dependencies(member: &str) -> BTreeSet<String> {
+    let manifest = manifest(member);
+    let tables = ["dependencies", "build-dependencies"].into_iter().filter_map(|key| manifest.get(key)?.as_table());
+    tables.flat_map(|table| table.keys().cloned()).collect()
+}
+
+/// The folders whose crates those in each folder may depend on. The first row that fits a crate counts.
+const PERMITTED: &[(&str, &[&str])] = &[
+    ("checkers/history", &[]),
+    ("checkers/invariants", &["checkers/history", "checkers/core"]),
+    ("checkers/linearizability", &["checkers/history", "checkers/core"]),
+    ("checkers", &["checkers"]),
+    ("nodes/core", &[]),
+    ("nodes/catalog", &["nodes/core"]),
+    ("nodes/raft", &["nodes/core"]),
+    ("nodes/zab", &["nodes/core"]),
+    ("nodes/etcd/api", &[]),
+    ("nodes/etcd", &["nodes/core", "nodes/raft", "nodes/etcd/api"]),
+    ("nodes/protocols", &["nodes/core", "nodes/raft"]),
+    ("nodes/registries", &["nodes/core", "nodes/raft", "nodes/protocols"]),
+    ("nodes", &["nodes"]),
+    ("workloads/clients", &["checkers/history", "checkers/core", "checkers/invariants", "nodes/etcd/api"]),
+    ("workloads", &["checkers", "workloads"]),
+    ("harness/linux", &[]),
+    ("harness/world", &["harness/linux"]),
+    ("harness/testbed", &["checkers", "workloads", "nodes/core", "nodes/catalog", "harness/linux", "harness/testbed"]),
+    ("harness/reports", &["checkers", "workloads", "harness/linux", "harness/testbed"]),
+    (
+        "harness/core",
+        &[
+            "checkers",
+            "workloads",
+            "nodes",
+            "harness/linux",
+            "harness/world",
+            "harness/testbed",
+            "harness/reports",
+            "harness/core",
+        ],
+    ),
+    ("harness", &["harness/linux", "harness/testbed", "harness/reports", "harness/core"]),
+];
 
 #[test]
 fn crates_depend_only_on_permitted_crates() {
-    const CORE: &str = "grudge-nodes-core";
-    const RAFT: &str = "grudge-nodes-raft";
-    const CHECKERS: &str = "grudge-checkers";
-    const LINUX: &str = "grudge-linux";
-    const REPORTS: &str = "grudge-reports";
-    const TESTBED: &str = "grudge-testbed";
-    const WORKLOADS: &str = "grudge-workloads";
-    const PROTOCOLS: &str = "grudge-nodes-protocols";
+    let workspace = manifest(".");
 
-    let permitted: &[(&str, &[&str])] = &[
-        ("checkers", &[]),
-        ("nodes/core", &[]),
-        ("nodes/raft", &[CORE]),
-        ("nodes/zab", &[CORE]),
-        ("nodes/etcd", &[CORE, RAFT]),
-        ("nodes/protocols", &[CORE, RAFT]),
-        ("nodes/registries", &[CORE, RAFT, PROTOCOLS]),
-        ("nodes", &[CORE, RAFT, PROTOCOLS, "grudge-nodes-zab", "grudge-nodes-etcd", "grudge-nodes-registries"]),
-        ("workloads", &[CHECKERS]),
-        ("harness/linux", &[]),
-        ("harness/world", &[LINUX]),
-        ("harness/testbed", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX]),
-        ("harness/reports", &[CHECKERS, WORKLOADS, LINUX, TESTBED]),
-        ("harness/core", &[CHECKERS, WORKLOADS, "grudge-nodes", LINUX, TESTBED, REPORTS, "grudge-world"]),
-        ("harness", &[LINUX, TESTBED, REPORTS, "grudge-core"]),
-    ];
+    for member in members("") {
+        let row = PERMITTED.iter().find(|(folder, _)| Path::new(&member).starts_with(folder));
+        let (_, permitted) = row.expect("each crate lies in one of the four folders");
 
-    for (member, allowed) in permitted {
-        for table in ["dependencies", "build-dependencies"] {
-            let names = dependencies(member, table);
-            let members: Vec<&String> = names.iter().filter(|name| name.starts_with("grudge")).collect();
-            for name in members {
-                assert!(allowed.contains(&name.as_str()), "{member}/Cargo.toml: {table} may not name {name}");
-            }
+        for name in dependencies(&member).iter().filter(|name| name.starts_with("grudge")) {
+            let folder = Path::new(workspace["workspace"]["dependencies"][name]["path"].as_str().expect("a path"));
+            assert!(permitted.iter().any(|above| folder.starts_with(above)), "{member}/Cargo.toml may not name {name}");
         }
     }
 }
 
+/// `Cargo.toml` explains this rule at its release profile.
+#[test]
+fn no_optimized_crate_takes_generic_code_from_an_unoptimized_one() {
+    let workspace = manifest(".");
+    let overrides = &workspace["profile"]["release"]["package"];
+    let tree = cargo_tree(&["--package=grudge", "--edges=normal,no-proc-macro", "--prefix=depth"]);
+    let mut path: Vec<&str> = Vec::new();
+
+    for line in tree.lines() {
+        let (depth, rest) = line.split_at(line.find(char::is_alphabetic).expect("a crate has a name"));
+        path.truncate(depth.parse().expect("a line begins with its depth"));
+        let name = rest.split(' ').next().unwrap_or_default();
+
+        if optimization(overrides, name) == Some(0) {
+            let sharing = path.iter().find(|user| matches!(optimization(overrides, user), None | Some(1)));
+            assert_eq!(sharing, None, "it depends on the unoptimized {name}: give it opt-level 0 or 2");
+        }
+        path.push(name);
+    }
+}
+
+/// Returns the level of a crate, unless it is optimized for size.
+fn optimization(overrides: &toml::Value, name: &str) -> Option<i64> {
+    overrides.get(name)?.get("opt-level")?.as_integer()
+}
+
+fn cargo_tree(options: &[&str]) -> String {
+    let tree = Command::new(env!("CARGO")).args(["tree", "--frozen"]).args(options).current_dir(root()).output();
+    let tree = tree.expect("cargo has built this test");
+
+    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+    String::from_utf8_lossy(&tree.stdout).into_owned()
+}
+
+/// Returns each library that is compiled for the tests of some packages, with its features.
+fn features_in_tests(packages: &str) -> BTreeSet<String> {
+    let tree = cargo_tree(&[packages, "--prefix=none", "--format={p} {f}"]);
+    tree.lines().filter(|line| !line.is_empty()).map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn the_quick_tests_compile_no_library_a_second_time() {
+    let missing = &features_in_tests("--workspace") - &features_in_tests("--package=grudge-test-features");
+    assert!(missing.is_empty(), "harness/testing/features/Cargo.toml has to turn these on: {missing:#?}");
+}
+
 /// Returns the crates that are compiled for a package without its default features.
 fn compiled_for(package: &str) -> BTreeSet<String> {
-    let tree = Command::new(env!("CARGO"))
-        .args(["tree", "--frozen", "--package", package, "--no-default-features", "--edges=no-dev", "--prefix=none"])
-        .current_dir(root())
-        .output()
-        .expect("cargo has built this test");
-    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
-
-    let tree = String::from_utf8_lossy(&tree.stdout);
+    let tree = cargo_tree(&["--package", package, "--no-default-features", "--edges=no-dev", "--prefix=none"]);
     let compiled: BTreeSet<String> = tree.lines().filter_map(|line| line.split(' ').next()).map(From::from).collect();
     assert!(compiled.contains("grudge-nodes-core"), "{tree}");
     compiled
@@ -95,17 +156,17 @@ fn only_the_core_leaves_out_disks_clocks_and_the_web_server() {
 
 #[test]
 fn checkers_need_no_runtime_no_system_and_no_clock() {
-    let names = dependencies("checkers", "dependencies");
+    let names = BTreeSet::from_iter(members("checkers").iter().flat_map(|member| dependencies(member)));
     for absent in ["tokio", "nix", "tonic", "procfs", "rand", "rand_chacha", "tracing", "jiff", "clap"] {
-        assert!(!names.contains(absent), "checkers/Cargo.toml names {absent}, but checkers must be pure");
+        assert!(!names.contains(absent), "a manifest in checkers/ names {absent}, but checkers must be pure");
     }
 }
 
 #[test]
 fn workloads_have_no_system_or_cli_dependencies() {
-    let names = dependencies("workloads", "dependencies");
+    let names = BTreeSet::from_iter(members("workloads").iter().flat_map(|member| dependencies(member)));
     for absent in ["nix", "procfs", "netlink-sys", "clap"] {
-        assert!(!names.contains(absent), "workloads/Cargo.toml names {absent}: only the harness injects faults");
+        assert!(!names.contains(absent), "a manifest in workloads/ names {absent}: only the harness injects faults");
     }
 }
 
@@ -125,13 +186,18 @@ fn rust_files(folder: &Path) -> Vec<PathBuf> {
     files
 }
 
+/// Lists the source files of all crates in or below a folder.
+fn sources(below: &str) -> Vec<PathBuf> {
+    members(below).iter().flat_map(|member| rust_files(&root().join(member).join("src"))).collect()
+}
+
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 #[test]
 fn checkers_spawn_no_process_and_open_no_file() {
-    for file in rust_files(&root().join("checkers/src")) {
+    for file in sources("checkers") {
         for line in read(&file).lines().filter(|line| !line.trim_start().starts_with("//")) {
             for word in ["std::process", "std::fs", "File::open", "std::net", "Command::new"] {
                 assert!(!line.contains(word), "checkers are pure, but {} uses {word}: {line}", file.display());
@@ -150,10 +216,8 @@ fn generated_code_matches_the_proto_files() {
     let sources =
         ["election", "etcd", "lock", "mvcc"].map(|name| read(&format!("nodes/etcd/proto/{name}.proto"))).concat();
     let wanted = format!("{:08x}\n", crc32fast::hash(&sources));
-    for folder in ["nodes/etcd/src/api", "workloads/src/client/etcd/api"] {
-        let found = read(&format!("{folder}/proto.crc32"));
-        assert_eq!(String::from_utf8_lossy(&found), wanted, "{folder} is older than nodes/proto: run `make proto`");
-    }
+    let found = read("nodes/etcd/api/src/generated/proto.crc32");
+    assert_eq!(String::from_utf8_lossy(&found), wanted, "the code is older than nodes/etcd/proto: run `make proto`");
 }
 
 /// Checks that the code of each module of a crate names only itself and the modules before it. Unit tests are exempt.
@@ -192,9 +256,8 @@ fn is_separator(character: char) -> bool {
 
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
-    let testbed = ["console", "store", "finding", "packages", "system", "cluster", "fault", "nemesis", "host", "spec"];
-    assert_layers("harness/testbed", &testbed);
-    assert_layers("harness/core", &["schema", "run", "lab", "campaign", "catalog", "cli", "api", "fuzzing"]);
+    assert_layers("harness/testbed/cluster", &["cluster", "fault"]);
+    assert_layers("harness/testbed", &["finding", "spec", "schema"]);
 }
 
 #[test]
@@ -211,7 +274,7 @@ fn no_campaign_names_a_world() {
     let mut naming = Vec::new();
 
     // The functions of earlier releases each stand for one world.
-    let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/released.rs");
+    let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/src/released.rs");
     for file in rust_files(&root().join("harness/core/campaign/src")).into_iter().filter(|file| !is_exempt(file)) {
         let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
@@ -225,4 +288,14 @@ fn no_campaign_names_a_world() {
     }
 
     assert!(naming.is_empty(), "these lines should ask their lab what it can do:\n{}", naming.join("\n"));
+}
+
+#[test]
+fn only_the_platforms_ask_whether_they_are_simulated() {
+    let permitted = ["linux/src/simulation.rs", "cluster/platform/mod.rs", "fault/mechanisms/mod.rs"];
+
+    for file in sources("harness") {
+        let may_ask = permitted.iter().any(|path| file.ends_with(path));
+        assert!(may_ask || !read(&file).contains("is_inside()"), "{} should use `Platform`", file.display());
+    }
 }

@@ -4,17 +4,13 @@
 #[path = "../../testbed/store/src/schema/words.rs"]
 pub mod words;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use grudge_testing::generated;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema};
-use serde_json::{Map, Value};
-
-/// The tables of a system's file whose types are those of the workloads. The harness's schemas include them.
-pub const CLIENT_TABLES: &str = "workloads/tests/schema/definitions.json";
+use serde_json::Value;
 
 /// Derives the schema of a type, in the draft that editors of TOML understand best.
 pub fn derive<T: JsonSchema>() -> Value {
@@ -35,17 +31,4 @@ pub fn path(file: &str) -> PathBuf {
 /// Asserts that a file of the repository has this schema.
 pub fn assert_current(file: &str, schema: &Value) {
     generated::assert_current(&path(file), &format!("{schema:#}\n"));
-}
-
-/// Adds the definitions that the tests of another crate have written to this file.
-pub fn with_tables(mut schema: Value, file: &str) -> Value {
-    let text = fs::read_to_string(path(file)).expect("the file can be read");
-    let tables: Map<String, Value> = serde_json::from_str(&text).expect("it is JSON");
-    assert!(!tables.is_empty(), "{file} is empty: let the tests of its crate write it first");
-
-    for (name, table) in tables {
-        assert!(schema["definitions"].get(&name).is_none(), "two types are called {name}");
-        schema["definitions"][name] = table;
-    }
-    schema
 }

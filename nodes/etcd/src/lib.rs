@@ -46,8 +46,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use error::status;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
+pub use grudge_etcd_api as api;
 use grudge_nodes_core::replica::{NodeId, Replica};
 use grudge_nodes_core::runtime::connections;
 use grudge_nodes_core::runtime::driver::Handle;
@@ -57,20 +59,13 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use service::EtcdService;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tonic::body::Body;
 
 use self::authority::ClientStream;
-pub use error::status;
-use service::EtcdService;
-
-/// Messages and services of the API, generated from `proto/` by `make proto`.
-#[allow(missing_docs, clippy::all, clippy::pedantic, rustdoc::all)]
-pub mod api {
-    include!("api/etcd.rs");
-}
 
 /// The first bytes of a connection of HTTP/2 (RFC 9113, §3.4).
 const HTTP2_START: [u8; 3] = *b"PRI";

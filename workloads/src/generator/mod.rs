@@ -38,11 +38,11 @@ mod tests;
 
 use std::time::Duration;
 
-use grudge_checkers::history::Event;
-
 pub use bound::{Limit, TimeLimit};
 pub use build::Build;
 pub use bursts::{Bursts, Rhythm};
+use grudge_checkers::history::Event;
+pub use grudge_clients::worker::Worker;
 pub(crate) use length::Length;
 pub use length::Overtime;
 pub use pace::{Paced, Patient};
@@ -50,10 +50,6 @@ pub use per_worker::PerWorker;
 pub use progress::Progress;
 pub(crate) use shared_reads::SharedReads;
 pub use source::{Draw, Sequence};
-
-/// A worker: one of the runner's concurrent tasks. It outlives the processes under which its operations are recorded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Worker(pub usize);
 
 /// Answer of a generator to a free worker.
 #[derive(Clone, Debug, PartialEq)]

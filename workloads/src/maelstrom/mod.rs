@@ -16,7 +16,7 @@ use crate::workload::{Behaviour, Setup, WorkloadInfo};
 
 /// The choices of a test about these workloads.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct LoadOptions {
     /// The share of operations that must succeed.
@@ -24,7 +24,7 @@ pub struct LoadOptions {
     pub availability: Option<Share>,
     /// The levels that transactions have to satisfy; strict serializability if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
     pub consistency_models: Vec<Isolation>,
     /// The most steps of a transaction; 4 if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ impl LoadOptions {
 
 /// A number from 0 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema), schemars(with = "f64"))]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "f64"))]
 #[serde(try_from = "f64")]
 pub struct Share(f64);
 

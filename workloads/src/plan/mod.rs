@@ -13,21 +13,21 @@ mod retry;
 mod tests;
 mod without_last;
 
-use crate::check::Check;
-use crate::generator::Build;
-use crate::integrity::Freshness;
-use crate::workload::{Behaviour, RETRY_PAUSE, Setup};
 use each_key::NotingKeys;
 use generate::Scope;
 pub use generate::{Dice, Gen};
+use grudge_clients::planner::Refusals;
 use last_phase::LastPhase;
 pub use last_reads::Objects;
 use last_reads::WithLastReads;
 pub(crate) use model::Searched;
 pub use model::{Call, Model};
-#[doc(hidden)]
-pub use without_last::Refusals;
 use without_last::{Patience, Shared, UntilRefused, UntilServed};
+
+use crate::check::Check;
+use crate::generator::Build;
+use crate::integrity::Freshness;
+use crate::workload::{Behaviour, RETRY_PAUSE, Setup};
 
 /// The operations of a workload, and the checks of their history.
 pub struct Plan {

@@ -10,34 +10,19 @@ pub mod step;
 
 use std::sync::{Arc, OnceLock};
 
+use description::PlanDescription;
 use grudge_checkers::diagnosis::Diagnosis;
+pub use grudge_clients::planner::{Planner, Refusals};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::check::{Check, FailedAssertion};
 use crate::operation::Declarations;
 use crate::plan::Plan;
-pub use crate::plan::Refusals;
 use crate::workload::{Behaviour, Setup};
-use description::PlanDescription;
 
 /// The name of the workload. It is in no list, since it has no operations and no checks without its program.
 pub const NAME: &str = "plan";
-
-/// The process that has the generators and checks of a plan. An error is a sentence for the program's author.
-pub trait Planner: Send + Sync {
-    /// Returns its answer to the request `plan`.
-    fn description(&self) -> Result<String, String>;
-
-    /// Starts it unless it runs, so that the first operation need not wait for that.
-    fn start(&self) -> Result<(), String>;
-
-    /// Returns the record that the clients of its run keep.
-    fn refusals(&self) -> &Refusals;
-
-    /// Sends a request, and waits for the line that answers it.
-    fn ask(&self, request: &Value) -> Result<String, String>;
-}
 
 /// What the generators and checks of one run share.
 struct Session {

@@ -11,7 +11,6 @@ pub(crate) mod group;
 mod holder;
 pub(crate) mod ids;
 pub(crate) mod load_balancer;
-mod log;
 pub(crate) mod multi_lock;
 pub(crate) mod naive_lock;
 mod provider;

@@ -12,7 +12,6 @@ mod micro_ops;
 pub(crate) mod monotonic;
 mod phases;
 pub(crate) mod rw_register;
-pub(crate) mod single_row;
 pub(crate) mod transfers;
 pub(crate) mod write_skew;
 pub(crate) mod zipf;

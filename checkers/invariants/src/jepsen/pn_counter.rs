@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 use grudge_checkers_core::assumptions::Assumptions;
 use grudge_checkers_core::diagnosis::ViolationName;
 use grudge_checkers_core::profile::{OrderUse, Profile};
-use grudge_checkers_history::{Operation, Process};
+use grudge_checkers_history::{Operation, Process, by_number};
 
 use super::{WorkloadResult, WorkloadViolation};
 use crate::counter::{Counter, CounterCall};
@@ -115,7 +115,7 @@ impl Sums {
 fn with_and_without(mut ranges: Vec<RangeInclusive<i128>>, amount: i128) -> Vec<RangeInclusive<i128>> {
     let shifted: Vec<_> = ranges.iter().map(|range| range.start() + amount..=range.end() + amount).collect();
     ranges.extend(shifted);
-    ranges.sort_by_key(|range| *range.start());
+    by_number::sort(&mut ranges, |range| *range.start());
 
     ranges.dedup_by(|next, kept| {
         let touches = *next.start() <= kept.end() + 1;

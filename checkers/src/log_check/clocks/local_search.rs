@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use grudge_checkers_history::by_number;
 use grudge_checkers_linearizability::graph::Bounds;
 use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
@@ -178,7 +179,7 @@ impl LocalSearch {
         let mut claims = vec![claim];
         for _ in 0..MAX_PUSHES {
             claims.retain(|claim| claim.slack(&self.offsets) < 0);
-            claims.sort_by_key(|claim| -claim.slack(&self.offsets));
+            by_number::sort(&mut claims, |claim| -claim.slack(&self.offsets));
             let Some(claim) = claims.pop() else { break };
 
             let moved = self.fulfil(claim, sign, knots);

@@ -1,5 +1,6 @@
 //! The plainest lessons of queues, which one pass finds many at a time: no value overtakes another.
 
+use grudge_checkers_history::by_number;
 use grudge_checkers_linearizability::model::Named;
 
 use super::constraint::Constraint;
@@ -55,7 +56,7 @@ impl Passages {
             overtakings.extend(overtaken.map(|first| [first, second]));
         }
 
-        overtakings.sort_by_key(|[first, second]| -second.lead_over(first));
+        by_number::sort(&mut overtakings, |[first, second]| -second.lead_over(first));
         let lessons = overtakings.into_iter().take(MAX_LESSONS).map(|pair| {
             let [first, second] = pair.map(|passage| passage.transfer);
             let claims = [times.not_before(first.writer, second.writer), times.not_before(second.reader, first.reader)];

@@ -1,5 +1,6 @@
 //! The operations of a log as readings of its clocks.
 
+use grudge_checkers_history::by_number;
 use grudge_checkers_history::log::OperationLog;
 use grudge_checkers_history::order::{HappenedBefore, Interval, NEVER, OWN_CLOCK, OpId};
 use indexmap::IndexSet;
@@ -32,7 +33,7 @@ impl<'a> Times<'a> {
         let places = order.ops().map(|node| clocks.get_index_of(&clock(node)).unwrap_or(0) as u32).collect();
 
         let mut by_start: Vec<OpId> = log.ops().collect();
-        by_start.sort_by_key(|op| log.op(*op).start);
+        by_number::sort(&mut by_start, |op| log.op(*op).start);
 
         let span @ [first, last] = log.first_and_last_start();
         let ended = log.ops().map(|op| order.interval(op)).filter(|interval| interval.end != NEVER);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use async_trait::async_trait;
+use grudge_clients::{Client, Connect, Role, Target};
 use grudge_cluster::cluster::Cluster;
 use grudge_cluster::cluster::client::wire;
 use grudge_cluster::cluster::tail::Tail;
@@ -16,7 +17,6 @@ use grudge_cluster::fault::{FaultKind, Proof};
 use grudge_linux::net::{ExemptConnection, ProbeSocket, REPEAT};
 use grudge_linux::{mutex, tasks};
 use grudge_system::Need;
-use grudge_workloads::client::{Client, Connect, Role, Target};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt};

@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use grudge_workloads::client::Exchange;
+use grudge_clients::Exchange;
 use serde::{Deserialize, Serialize};
 
 pub const OPERATIONS_FILE: &str = "exchanges.jsonl";

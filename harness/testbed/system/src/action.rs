@@ -1,6 +1,6 @@
 //! Actions: what an operator does to a node of a system, as the system's file declares it.
 
-use grudge_workloads::client::http::RequestLine;
+use grudge_clients::http::RequestLine;
 use serde::{Deserialize, Serialize};
 
 use super::own_fault::FaultCall;

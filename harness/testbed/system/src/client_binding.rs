@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_clients::planner::Planner;
+use grudge_clients::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_console::exit::Failure;
 use grudge_linux::net::MAX_NODES;
 use grudge_nodes_core::replica::NodeId;
-use grudge_workloads::client::{Access, Asks, Client, Connect, Protocol, Role, Target};
 use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::planned::{self, Planner};
-use grudge_workloads::registry;
+use grudge_workloads::{planned, registry};
 
 use super::planner::PlannerProcess;
 use super::{Mistake, NO_PORT, System};

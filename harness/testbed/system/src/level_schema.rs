@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use grudge_checkers::transactions::Isolation;
+use grudge_checkers_core::transactions::isolation::Isolation;
 use grudge_store::schema::any_text;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 

@@ -78,7 +78,9 @@ pub use client_binding::{ClientKind, LeaderDiscovery};
 pub use error::SystemError;
 pub use fatal_lines::{LinePattern, is_runtime_report, shows_undefined_behaviour};
 use grudge_checkers::integrity::VersionScope;
-use grudge_checkers::transactions::Isolation;
+use grudge_checkers_core::transactions::isolation::Isolation;
+use grudge_clients::http::HttpBinding;
+use grudge_clients::{Leader, Login, SqlIsolation, Tls};
 use grudge_console::names::value_name;
 use grudge_console::text::escaped;
 use grudge_linux::net::MAX_NODES;
@@ -87,8 +89,6 @@ use grudge_nodes_core::replica::bugs::Bug;
 use grudge_packages::ImageName;
 #[cfg(feature = "schema")]
 use grudge_store::schema;
-use grudge_workloads::client::http::HttpBinding;
-use grudge_workloads::client::{Leader, Login, SqlIsolation, Tls};
 use grudge_workloads::registry::Protocol;
 pub use image::MountedPath;
 use jiff::fmt::serde::unsigned_duration::friendly::compact;
@@ -141,7 +141,6 @@ pub struct System {
     pub protocol: Option<Protocol>,
     /// Instead of `protocol`: HTTP requests that read and write a register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Imported<HttpBinding>>"))]
     pub http: Option<HttpBinding>,
     /// The network and the load for `protocol = "maelstrom"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -193,17 +192,14 @@ pub struct System {
     ///
     /// It is needed only if the `protocol` has no way to ask. Without either, faults of the leader are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Imported<Leader>>"))]
     pub leader: Option<Leader>,
     /// The clients' account for PostgreSQL, MySQL, Redis or HTTP basic authentication.
     ///
     /// It is never recorded in a run's requests. A password that is written out becomes `{env:GRUDGE_PASSWORD}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Imported<Login>>"))]
     pub login: Option<Login>,
     /// The clients' certificates, for any protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Imported<Tls>>"))]
     pub tls: Option<Tls>,
     /// The port on which each node serves clients.
     pub client_port: u16,

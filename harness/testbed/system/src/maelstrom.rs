@@ -24,7 +24,6 @@ pub struct MaelstromOptions {
     /// Set if the program knows the nodes as `n0`, `n1`, …, and so the last node as `n0`.
     pub from_zero: bool,
     /// The choices about the workload.
-    #[cfg_attr(feature = "schema", schemars(with = "schema::Imported<LoadOptions>"))]
     pub load: LoadOptions,
     /// The limits that a run must keep to.
     #[serde(skip_serializing_if = "Limits::are_absent")]

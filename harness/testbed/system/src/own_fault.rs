@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use futures::future::BoxFuture;
-use grudge_workloads::client::own::Error;
+use grudge_clients::own::Error;
 use serde::{Deserialize, Serialize};
 
 use super::{NodeCall, System, SystemAction};

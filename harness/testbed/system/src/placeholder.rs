@@ -1,7 +1,7 @@
 //! Detection of mistyped placeholders, which would otherwise stay in the texts.
 
+use grudge_clients::Leader;
 use grudge_store::bundled;
-use grudge_workloads::client::Leader;
 use serde_json::Value;
 
 use super::{Mistake, System};

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use grudge_clients::planner::{Planner, Refusals};
 use grudge_linux::mutex::lock;
 use grudge_linux::sandbox;
-use grudge_workloads::planned::{Planner, Refusals};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::{env, fmt, iter, mem};
 
-use grudge_workloads::client::http::{Call, HttpBinding, RequestLine};
-use grudge_workloads::client::{Access, Leader};
+use grudge_clients::http::{Call, HttpBinding, RequestLine};
+use grudge_clients::{Access, Leader};
 
 use super::node_context::{Substitute, substitute_plain};
 use super::texts::NodeTexts;

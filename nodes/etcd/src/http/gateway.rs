@@ -70,9 +70,8 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("election/resign", "Election", "Resign"),
 ];
 
-static API: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(&include_bytes!("../api/descriptors.pb")[..]).expect("`make proto` has written it")
-});
+static API: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(grudge_etcd_api::DESCRIPTORS).expect("`make proto` has written it"));
 
 fn method_at(path: &str) -> Option<MethodDescriptor> {
     let (_, service, method) = ROUTES.iter().find(|(route, ..)| *route == path)?;

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use grudge_checkers::diagnosis::Diagnosis;
-pub use refusals::Refusals;
+use grudge_clients::planner::Refusals;
 pub(super) use refusals::UntilRefused;
 pub(super) use served::{Shared, UntilServed};
 

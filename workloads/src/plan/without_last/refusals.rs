@@ -4,36 +4,13 @@
 //! has not recovered, so nothing but refusals is no verdict.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use grudge_checkers::history::{Event, Kind};
 
-use super::{OpenQuestion, Patience};
+use super::{OpenQuestion, Patience, Refusals};
 use crate::generator::{Boxed, Generator, Next, Worker};
 use crate::operation::Invocation;
-
-/// The workers whose operation the application has just refused. A read that gets no answer fails, too, and the history
-/// does not tell the two apart.
-#[derive(Clone, Default)]
-pub struct Refusals(Arc<Mutex<BTreeSet<Worker>>>);
-
-impl Refusals {
-    /// Notes that an operation has failed while its connection has stayed usable.
-    pub fn note(&self, worker: Worker) {
-        self.workers().insert(worker);
-    }
-
-    /// Returns the error of a worker's latest event, if that is a refusal.
-    pub(super) fn error_in(&self, worker: Worker, event: &Event) -> Option<String> {
-        let is_refusal = event.kind == Kind::Fail && self.workers().contains(&worker);
-        is_refusal.then(|| event.error.clone().unwrap_or_default())
-    }
-
-    fn workers(&self) -> MutexGuard<'_, BTreeSet<Worker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Ends a worker whose last reads are refused, too. It gets to try them even if its main operations took all the time.
 pub(in crate::plan) struct UntilRefused {
@@ -61,8 +38,7 @@ impl Generator<Invocation> for UntilRefused {
         let Some(worker) = worker else { return };
 
         if event.kind == Kind::Invoke {
-            // The note is that of an earlier call.
-            self.refusals.workers().remove(&worker);
+            self.refusals.forget(worker);
             if now >= self.patience.end(now) {
                 self.late.insert(worker);
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_history::by_number;
 use serde_json::Value;
 
 use super::call::{Call, Ending, Position};
@@ -135,7 +136,7 @@ impl Findings {
 
     pub(super) fn into_result(self, checked: usize) -> Result<RecipeResult, String> {
         let mut found: Vec<(Anomaly, Reported)> = self.earliest.into_iter().collect();
-        found.sort_by_key(|(_, reported)| reported.at);
+        by_number::sort(&mut found, |(_, reported)| reported.at);
 
         if !found.is_empty() {
             let diagnoses = found.into_iter().map(|(anomaly, it)| Diagnosis::invalid(Some(anomaly.name()), it.witness));

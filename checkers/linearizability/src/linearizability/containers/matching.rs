@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use grudge_checkers_history::by_number;
 use rustc_hash::FxHashSet;
 
 use super::super::budget::{Budget, BudgetExhausted};
@@ -214,7 +215,7 @@ impl<'c> Matching<'c> {
 
         // The values that nobody has taken stand behind all others.
         moments.extend(self.puts.by_start.iter().map(|put| (put_at.max(self.calls[*put].start), *put)));
-        moments.sort_by_key(|(moment, _)| *moment);
+        by_number::sort(&mut moments, |(moment, _)| *moment);
         moments.into_iter().map(|(_, call)| call).collect()
     }
 }

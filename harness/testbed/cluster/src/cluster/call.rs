@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use grudge_clients::{Access, http};
 use grudge_console::names::shortened;
 use grudge_linux::container::{Container, describe_exit};
 use grudge_system::own_fault::FaultTarget;
 use grudge_system::{NodeCall, NodeRequest, OTHER_IP};
-use grudge_workloads::client::{Access, http};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use grudge_checkers_history::{Event, Process};
+use grudge_clients::Role;
 use grudge_console::names::{shortened, value_name};
 use grudge_nodes_core::replica::ReplicaEvent;
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use grudge_store::lanes::{LaneEvent, LaneKind};
-use grudge_workloads::client::Role;
 
 use super::{Crash, NodeCondition, Observation, ObservedRole};
 

@@ -228,7 +228,8 @@ impl Launcher {
 
         started.output = copy;
         if let Some((router, pipes)) = router.zip(pipes) {
-            pipes.serve(router, &self.start.node, self.log.try_clone()?)?;
+            let node = &self.start.node;
+            pipes.serve(router, node.index(), node.name.clone(), node.client_address, self.log.try_clone()?)?;
         }
         Ok(started)
     }

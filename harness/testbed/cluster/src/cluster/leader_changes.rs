@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use grudge_clients::Role;
 use grudge_linux::tasks;
-use grudge_workloads::client::Role;
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -8,7 +8,6 @@ pub mod assertions;
 pub(crate) mod attachment;
 mod backup;
 pub(crate) mod call;
-pub mod client;
 pub(crate) mod condition;
 pub mod doctor;
 mod error;
@@ -52,6 +51,8 @@ pub use error::{ASKED_FOR_ROLE, ClusterError, HostError};
 pub use event::{Countdown, NodeEvent, NodeEventKind, role_after};
 use formation::PlannedNode;
 use futures::stream::{FuturesUnordered, StreamExt};
+pub use grudge_client_process as client;
+use grudge_clients::{Access, Connect, Membership};
 use grudge_linux::container::{Machine, Scratch};
 use grudge_linux::disk::Disk;
 use grudge_linux::net::{MAX_NODES, Net, address};
@@ -59,7 +60,6 @@ use grudge_linux::sandbox;
 use grudge_linux::tasks::join_all;
 use grudge_nodes_core::replica::NodeId;
 use grudge_system::{self as system, System};
-use grudge_workloads::client::{Access, Connect, Membership};
 pub use last_words::LastWords;
 pub use maelstrom::MessageEffect;
 use maelstrom::{ReservedPorts, Router};
@@ -145,9 +145,9 @@ impl Cluster {
 
         starts.iter().try_for_each(NodeStart::make_folders)?;
         let observer = observer_of(&starts, spec.system.replica.is_some(), &spec.connect);
+        let router = Router::of(&spec.system, spec.nodes, spec.seed, &spec.dir);
         let system = Some(Arc::new(spec.system.clone()));
-        let observer =
-            NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router: Router::of(&spec), ..observer };
+        let observer = NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router, ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
         let net = if has_network { platform::current().network(spec.nodes, switch_seed).await? } else { None };

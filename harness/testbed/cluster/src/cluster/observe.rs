@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use grudge_workloads::client::{Connect, Role};
+use grudge_clients::{Connect, Role};
 use tokio::time::sleep;
 
 use super::file_writes::FileWrites;

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use grudge_clients::{Connect, Role};
 use grudge_nodes_core::replica::NodeId;
 use grudge_system::{NamedRole, SecretMask, System};
-use grudge_workloads::client::{Connect, Role};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use grudge_clients::{Asks, Connect, Exchange, Role, transcript};
 use grudge_store::exchanges;
-use grudge_workloads::client::{Asks, Connect, Exchange, Role, transcript};
 use tokio::time::Instant;
 
 use super::node::{Crash, Node};

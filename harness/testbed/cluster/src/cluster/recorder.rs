@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use grudge_clients::Role;
 use grudge_nodes_core::runtime::events;
 use grudge_store::lanes::{LaneEvent, LaneKind, LaneWriter};
-use grudge_workloads::client::Role;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 

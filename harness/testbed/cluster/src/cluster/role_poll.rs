@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use grudge_clients::{Connect, Role};
 use grudge_linux::tasks;
-use grudge_workloads::client::{Connect, Role};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

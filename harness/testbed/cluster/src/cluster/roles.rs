@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_clients::{Connect, Peer, Role, Target};
 use grudge_linux::tasks::join_all;
-use grudge_workloads::client::{Connect, Peer, Role, Target};
 use tokio::time::Instant;
 
 use super::node::Node;

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_clients::Connect;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_system::System;
-use grudge_workloads::client::Connect;
 use serde::{Deserialize, Serialize};
 
 use super::ClusterError;

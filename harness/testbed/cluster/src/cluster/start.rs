@@ -5,13 +5,13 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use grudge_clients::{Login, Tls};
 use grudge_linux::container::Image;
 use grudge_linux::disk::DATA;
 use grudge_nodes_core::replica::NodeId;
 use grudge_system::{
     BackupProcedure, NodeCall, NodeContext, NodeRole, SecretMask, Service, System, SystemAction, Version,
 };
-use grudge_workloads::client::{Login, Tls};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};

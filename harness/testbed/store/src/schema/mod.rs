@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use grudge_linux::disk::DiskDefect;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::DeserializeOwned;
-pub use words::{Imported, Words};
+pub use words::Words;
 use words::{short_name, words};
 
 /// Stands for an enum to which a user's program can add names.

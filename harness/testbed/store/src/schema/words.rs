@@ -1,4 +1,4 @@
-//! Describes a type by its name alone, or by the words that its parser takes.
+//! Describes an enum by the words that its parser takes.
 
 use std::borrow::Cow;
 use std::marker::PhantomData;
@@ -26,23 +26,6 @@ impl<T: DeserializeOwned> JsonSchema for Words<T> {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({ "type": "string", "enum": words::<T>() })
-    }
-}
-
-/// Stands for a type that is described by the tests of another crate.
-pub struct Imported<T>(PhantomData<T>);
-
-impl<T> JsonSchema for Imported<T> {
-    fn inline_schema() -> bool {
-        true
-    }
-
-    fn schema_name() -> Cow<'static, str> {
-        short_name::<T>().into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        Schema::new_ref(format!("#/definitions/{}", short_name::<T>()))
     }
 }
 

@@ -17,6 +17,7 @@ mod minimize;
 mod once;
 
 use element::ElementModel;
+use grudge_checkers_history::by_number;
 use minimize::minimize;
 
 use super::super::budget::{Budget, BudgetExhausted, SharedBudget};
@@ -130,7 +131,7 @@ fn place_elements(
     budget.check_clock()?;
 
     // The sort is stable, so it keeps the order of each element's operations within one moment.
-    placed.sort_by_key(|&(moment, _)| moment);
+    by_number::sort(&mut placed, |&(moment, _)| moment);
     Ok(ContainerResult::Order(placed.into_iter().map(|(_, call)| call).collect()))
 }
 

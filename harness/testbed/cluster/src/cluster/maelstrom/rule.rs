@@ -2,24 +2,11 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use grudge_router::{MessageEffect, Mistreatment, Rule};
 use tokio::sync::watch;
 
 /// The type that stands for all messages between nodes.
 pub(crate) const ANY_TYPE: &str = "*";
-
-/// What happens to a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case")]
-pub enum MessageEffect {
-    /// It is lost.
-    Drop,
-    /// It arrives late, so that others overtake it.
-    Delay,
-    /// It arrives, and later a second time.
-    Duplicate,
-}
 
 #[derive(Clone)]
 pub struct MessageRule {
@@ -47,5 +34,11 @@ impl MessageRule {
             *hits += u64::from(is_left);
             is_left
         })
+    }
+}
+
+impl Rule for MessageRule {
+    fn apply(&self, node: usize, kind: &str, is_between_nodes: bool) -> Option<Mistreatment> {
+        self.hit(node, kind, is_between_nodes).then_some(Mistreatment { effect: self.effect, delay: self.delay })
     }
 }

@@ -7,8 +7,8 @@
 use std::net::SocketAddr;
 
 use async_trait::async_trait;
+use grudge_clients::{Member, ROLE_TIMEOUT, Target};
 use grudge_system::{MEMBER_ACTION, System};
-use grudge_workloads::client::{Member, ROLE_TIMEOUT, Target};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 

@@ -150,8 +150,8 @@ impl Definition for MessageFault {
         let names = site.state.names_of(hit.nodes());
         let first_hit = rule.first_hit(names.clone());
 
-        router.add_rule(site.id, rule);
-        Injection::pending(ActiveRule { router, number: site.id, names }, first_hit)
+        router.add_rule(site.id, Box::new(rule.clone()));
+        Injection::pending(ActiveRule { router, number: site.id, rule, names }, first_hit)
     }
 }
 
@@ -204,14 +204,16 @@ impl MessageFault {
 struct ActiveRule {
     router: Router,
     number: u64,
+    /// It shares the count of its hits with the clone in the router.
+    rule: MessageRule,
     names: Vec<String>,
 }
 
 #[async_trait]
 impl ActiveFault for ActiveRule {
     async fn recover(self: Box<Self>, _: &Cluster, _: &mut ClusterState) -> Result<Recovery, FaultError> {
-        let rule = self.router.remove_rule(self.number).expect("a fault ends once");
-        Ok(rule.into_receipt(self.names).into())
+        self.router.remove_rule(self.number);
+        Ok(self.rule.into_receipt(self.names).into())
     }
 
     fn may_end_unmeasured(&self) -> bool {

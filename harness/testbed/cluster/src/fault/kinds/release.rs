@@ -5,8 +5,8 @@
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
+use grudge_clients::{Connect, Role};
 use grudge_system::{NodeCall, System, Version};
-use grudge_workloads::client::{Connect, Role};
 use nix::sys::signal::Signal;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_clients::{Connect, Role};
 use grudge_console::names::counted;
 use grudge_linux::tasks::{self, join_all};
-use grudge_workloads::client::{Connect, Role};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
+use grudge_clients::{Connect, Role};
 use grudge_linux::tasks::try_join_all;
 use grudge_system::{BackupProcedure, System};
-use grudge_workloads::client::{Connect, Role};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 

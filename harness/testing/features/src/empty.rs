@@ -1,0 +1,1 @@
+//! This package is only a list of features; its manifest says why.
