@@ -44,6 +44,7 @@
 //! whose queue is full, and a `recvmsg` with `MSG_WAITALL` that waits on a Unix socket for credentials or descriptors.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
+mod abi;
 mod calls;
 mod coverage;
 mod descriptor;

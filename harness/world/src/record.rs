@@ -20,6 +20,7 @@ use crate::calls::{Call, CallError, Outcome};
 use crate::halt::{Halt, Place};
 use crate::process::ThreadId;
 use crate::settings::Settings;
+use crate::tracee::CallRegisters;
 use crate::world::World;
 
 /// The most files that are listed as inputs.
@@ -196,11 +197,11 @@ impl World {
         }
 
         let thread = self.thread(id);
-        let number = thread.registers.orig_rax;
+        let number = thread.registers.call_number();
         let words = [
             thread.number << 8 | self.machine_of(id).0 as u64,
             number,
-            thread.registers.rip,
+            thread.registers.instruction(),
             self.now.as_nanos() as u64,
         ];
 

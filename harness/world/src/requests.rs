@@ -17,6 +17,7 @@ use crate::machine::{MachineId, Stall};
 use crate::net::{Host, SocketId};
 use crate::priorities::Priorities;
 use crate::process::ThreadState;
+use crate::tracee::CallRegisters;
 use crate::wait::Source;
 use crate::world::World;
 
@@ -201,7 +202,7 @@ impl World {
         let Some(Stall::Holding(id)) = self.machines[machine.0].stall else { return None };
         let thread = self.threads.get(&id)?;
 
-        let call = Call::name_of(thread.registers.orig_rax);
+        let call = Call::name_of(thread.registers.call_number());
         Some(StalledThread { id: thread.tracee.0.as_raw(), name: thread.tracee.name(), call })
     }
 

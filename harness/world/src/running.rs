@@ -9,6 +9,7 @@ use crate::calls::Call;
 use crate::halt::Halt;
 use crate::process::{Thread, ThreadId};
 use crate::time::ClockKind;
+use crate::tracee::CallRegisters;
 use crate::tracee::spin::{self, Arrival, Cycle};
 use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog, quick_poll};
 use crate::world::World;
@@ -60,7 +61,7 @@ impl World {
         use Sysno::*;
 
         let Thread { tracee, process, registers, .. } = *self.thread(id);
-        let is_in = |calls: &[Sysno]| calls.iter().any(|call| call.id() as u64 == registers.orig_rax);
+        let is_in = |calls: &[Sysno]| calls.iter().any(|call| call.id() as u64 == registers.call_number());
         let process = self.process(process);
 
         if is_in(&[execve, execveat]) && process.threads.len() > 1 {
@@ -142,7 +143,7 @@ impl World {
                     return Err(self.spins_for_ever(id));
                 }
                 Some(Stuck::Sleeping) => {
-                    let call = Call::name_of(self.thread(id).registers.orig_rax);
+                    let call = Call::name_of(self.thread(id).registers.call_number());
                     return Err(Halt::Sleeping { place: self.place(id), call });
                 }
                 None => {}
@@ -153,7 +154,7 @@ impl World {
     /// Names the instruction of a thread that stands still in an endless loop.
     fn spins_for_ever(&self, id: ThreadId) -> Halt {
         let tracee = self.thread(id).tracee;
-        let address = tracee.registers().map_or(0, |registers| registers.rip);
+        let address = tracee.registers().map_or(0, |registers| registers.instruction());
 
         let address = match tracee.mapping_at(address).filter(|mapping| mapping.inode != 0) {
             Some(mapping) => format!("{}+{:#x}", mapping.path, mapping.offset),

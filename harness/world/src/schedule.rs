@@ -13,7 +13,8 @@ use crate::halt::Halt;
 use crate::machine::Stream;
 use crate::process::{Thread, ThreadId, ThreadState};
 use crate::time::ClockKind;
-use crate::tracee::{self, Registers, Stop, before_call};
+use crate::tracee::CallRegisters;
+use crate::tracee::{self, Stop};
 use crate::wait::Wait;
 use crate::world::World;
 
@@ -258,7 +259,7 @@ impl World {
             },
             Outcome::Pass => {}
             Outcome::Return(result) | Outcome::Idle(result) => self.answer(id, result)?,
-            Outcome::Repeat => self.thread(id).tracee.set_registers(&before_call(self.thread(id).registers))?,
+            Outcome::Repeat => self.thread(id).tracee.set_registers(&self.thread(id).registers.before_call())?,
         }
 
         self.trace_call(call, outcome);
@@ -297,7 +298,7 @@ impl World {
         if call.as_ref().is_some_and(|call| call.result_in_place == Some(result)) {
             return Ok(());
         }
-        tracee.set_registers(&Registers { rax: result.cast_unsigned(), orig_rax: u64::MAX, ..*registers })
+        tracee.set_registers(&registers.with_result(result).without_call())
     }
 
     /// Lets the running thread go on until it stands at a call, or has made a thread or a program.

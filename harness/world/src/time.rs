@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::abi::{Timespec, Timeval};
 use grudge_linux::clock::{ClockSettings, OffsetFn};
 use nix::errno::Errno;
 use nix::libc;
@@ -120,7 +121,7 @@ fn nanoseconds(time: Duration) -> i64 {
 }
 
 /// Converts a `struct timespec`.
-pub(crate) fn of_timespec([seconds, nanoseconds]: [i64; 2]) -> Result<Duration, Errno> {
+pub(crate) fn of_timespec(Timespec { seconds, nanoseconds }: Timespec) -> Result<Duration, Errno> {
     match (u64::try_from(seconds), u32::try_from(nanoseconds)) {
         (Ok(seconds), Ok(nanoseconds @ ..1_000_000_000)) => Ok(Duration::new(seconds, nanoseconds).min(LONGEST_WAIT)),
         _ => Err(Errno::EINVAL),
@@ -128,17 +129,17 @@ pub(crate) fn of_timespec([seconds, nanoseconds]: [i64; 2]) -> Result<Duration, 
 }
 
 /// Converts a `struct timeval`.
-pub(crate) fn of_timeval([seconds, microseconds]: [i64; 2]) -> Result<Duration, Errno> {
+pub(crate) fn of_timeval(Timeval { seconds, microseconds }: Timeval) -> Result<Duration, Errno> {
     let seconds = seconds.saturating_add(microseconds / 1_000_000);
-    of_timespec([seconds, microseconds % 1_000_000 * 1_000])
+    of_timespec(Timespec { seconds, nanoseconds: microseconds % 1_000_000 * 1_000 })
 }
 
-pub(crate) fn timespec(time: Duration) -> [i64; 2] {
-    [time.as_secs().cast_signed(), time.subsec_nanos().into()]
+pub(crate) fn timespec(time: Duration) -> Timespec {
+    Timespec { seconds: time.as_secs().cast_signed(), nanoseconds: time.subsec_nanos().into() }
 }
 
-pub(crate) fn timeval(time: Duration) -> [i64; 2] {
-    [time.as_secs().cast_signed(), time.subsec_micros().into()]
+pub(crate) fn timeval(time: Duration) -> Timeval {
+    Timeval { seconds: time.as_secs().cast_signed(), microseconds: time.subsec_micros().into() }
 }
 
 /// Events by their time. Those of the same time keep the order in which they were added.

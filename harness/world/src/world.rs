@@ -28,7 +28,8 @@ use crate::requests::Subscriptions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::time::{Agenda, ClockKind, Deadline};
-use crate::tracee::{DeniedCounter, Processor, Ticker, before_call, can_trap_cpuid};
+use crate::tracee::CallRegisters;
+use crate::tracee::{DeniedCounter, Processor, Ticker, can_trap_cpuid};
 use crate::wait::{Source, Watchers};
 
 /// Programs in deterministic time. It belongs to the thread that has started it, which must have no other children, and
@@ -278,7 +279,7 @@ impl World {
 
             // A thread that stands at a call is to stand before it, since the kernel would let the call fail.
             if thread.call.is_some() {
-                thread.tracee.set_registers(&before_call(thread.registers))?;
+                thread.tracee.set_registers(&thread.registers.before_call())?;
             }
 
             thread.tracee.signal(pid, libc::SIGSTOP);

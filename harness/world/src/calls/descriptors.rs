@@ -10,6 +10,7 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::Ifconf;
 use crate::descriptor::{Description, Kind};
 use crate::net::interfaces::{self, Interface, REQUEST_LENGTH};
 use crate::wait::{OnSignal, Wait};
@@ -169,11 +170,11 @@ impl World {
             return Ok(Outcome::DONE);
         }
 
-        // A `struct ifconf` is a length and an address. Without the latter, only the length is asked for.
-        let [room, buffer]: [u64; 2] = call.tracee.read(address)?;
+        // Without a buffer, only the length is asked for.
+        let Ifconf { length, buffer, .. } = call.tracee.read(address)?;
         let mut entries = interfaces.map(|interface| interface.entry()).to_vec();
         if buffer != 0 {
-            entries.truncate(room as u32 as usize / REQUEST_LENGTH);
+            entries.truncate(length as usize / REQUEST_LENGTH);
             call.tracee.write_array(buffer, &entries)?;
         }
 

@@ -6,6 +6,7 @@ use rand::Rng;
 use syscalls::Sysno;
 
 use super::{Call, CallResult, Outcome};
+use crate::abi::{Rusage, Sysinfo, Tms};
 use crate::machine::{FREE_MEMORY_BYTES, MEMORY_BYTES};
 use crate::time::{self, ClockKind};
 use crate::tracee::Buffer;
@@ -33,7 +34,7 @@ impl World {
         let used = self.process(call.process).cpu_time;
 
         if call.number == Sysno::times {
-            call.tracee.write_optional(call.arguments[0], &[ticks(used), 0, 0, 0])?;
+            call.tracee.write_optional(call.arguments[0], &Tms { user: ticks(used), ..Tms::default() })?;
             return Ok(Outcome::Return(ticks(self.read_clock(call.machine, ClockKind::Monotonic))));
         }
 
@@ -44,8 +45,7 @@ impl World {
             _ => return Err(Errno::EINVAL.into()),
         };
 
-        let mut usage = NO_USAGE;
-        usage[..2].copy_from_slice(&time::timeval(used));
+        let usage = Rusage { user: time::timeval(used), ..Rusage::default() };
         call.tracee.write(call.arguments[1], &usage)?;
         Ok(Outcome::DONE)
     }
@@ -53,8 +53,14 @@ impl World {
     pub(super) fn sysinfo(&mut self, call: &Call) -> CallResult {
         let uptime = self.read_clock(call.machine, ClockKind::Monotonic).as_secs();
 
-        // The uptime, three loads, six sizes of memory, the processes, two more sizes, and the unit of all sizes.
-        let info = [uptime, 0, 0, 0, MEMORY_BYTES, FREE_MEMORY_BYTES, 0, 0, 0, 0, 1, 0, 0, 1];
+        let info = Sysinfo {
+            uptime,
+            memory: MEMORY_BYTES,
+            free_memory: FREE_MEMORY_BYTES,
+            processes: 1,
+            memory_unit: 1,
+            ..Sysinfo::default()
+        };
         call.tracee.write(call.arguments[0], &info)?;
         Ok(Outcome::DONE)
     }
@@ -90,6 +96,3 @@ impl World {
         Ok(Outcome::DONE)
     }
 }
-
-/// An empty `struct rusage`.
-pub(super) const NO_USAGE: [i64; 18] = [0; 18];

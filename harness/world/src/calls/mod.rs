@@ -29,7 +29,8 @@ use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{ProcessId, Thread, ThreadId};
 use crate::time::Deadline;
-use crate::tracee::{Registers, Stop, Tracee};
+use crate::tracee::CallRegisters;
+use crate::tracee::{Stop, Tracee};
 use crate::wait::Wait;
 use crate::world::World;
 
@@ -121,20 +122,13 @@ impl World {
     /// Returns the call at which a thread stands.
     pub(crate) fn call_of(&self, thread: ThreadId) -> Result<Call, Halt> {
         let Thread { tracee, process, registers, .. } = self.thread(thread);
-        let Registers { orig_rax, rdi, rsi, rdx, r10, r8, r9, .. } = *registers;
+        let number = registers.call_number();
 
-        let Some(number) = Sysno::new(orig_rax as usize) else {
-            return Err(Halt::Unsupported { place: self.place(thread), what: Call::name_of(orig_rax) });
+        let Some(number) = Sysno::new(number as usize) else {
+            return Err(Halt::Unsupported { place: self.place(thread), what: Call::name_of(number) });
         };
         let machine = self.process(*process).machine;
-        Ok(Call {
-            thread,
-            process: *process,
-            machine,
-            tracee: *tracee,
-            number,
-            arguments: [rdi, rsi, rdx, r10, r8, r9],
-        })
+        Ok(Call { thread, process: *process, machine, tracee: *tracee, number, arguments: registers.arguments() })
     }
 
     pub(crate) fn state(&mut self, call: &Call) -> &mut CallState {
@@ -156,18 +150,7 @@ impl World {
 
         let is_changed = (number, arguments) != (call.number, call.arguments);
         if is_changed {
-            let [rdi, rsi, rdx, r10, r8, r9] = arguments;
-            let registers = self.thread(call.thread).registers;
-            call.tracee.set_registers(&Registers {
-                orig_rax: number.id() as u64,
-                rdi,
-                rsi,
-                rdx,
-                r10,
-                r8,
-                r9,
-                ..registers
-            })?;
+            call.tracee.set_registers(&self.thread(call.thread).registers.with_call(number, arguments))?;
         }
 
         call.tracee.resume_to_edge(0)?;
@@ -196,9 +179,10 @@ impl World {
         let CallState { progress, rest_address, .. } = *self.state(call);
 
         if let Some(rest) = rest {
-            let rest =
-                if call.number == Sysno::select { crate::time::timeval(rest) } else { crate::time::timespec(rest) };
-            let _ = call.tracee.write_optional(rest_address, &rest);
+            let _ = match call.number {
+                Sysno::select => call.tracee.write_optional(rest_address, &crate::time::timeval(rest)),
+                _ => call.tracee.write_optional(rest_address, &crate::time::timespec(rest)),
+            };
         }
         if progress > 0 { Some(progress as i64) } else { None }
     }

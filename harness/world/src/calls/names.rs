@@ -14,6 +14,7 @@ use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::OpenHow;
 use crate::descriptor::path_of;
 use crate::machine::{MachineId, proc_files};
 use crate::world::World;
@@ -131,9 +132,9 @@ impl World {
 
     /// Handles openat2(2). What only the real disk or its cache could decide fails as on a kernel without that call.
     pub(super) fn open_restricted(&mut self, call: &Call, at: At) -> CallResult {
-        let [flags, mode, rules]: [u64; 3] = call.tracee.read(call.arguments[2])?;
+        let OpenHow { flags, mode, resolve } = call.tracee.read(call.arguments[2])?;
         let flags = flags as i32;
-        if flags & WAITING_FLAGS != 0 || rules & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
+        if flags & WAITING_FLAGS != 0 || resolve & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
             return Err(Errno::ENOSYS.into());
         }
         self.open_with(call, at, flags, mode)

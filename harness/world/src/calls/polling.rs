@@ -31,11 +31,15 @@ fn milliseconds(limit: i32) -> Option<Duration> {
 impl World {
     /// Reads a time limit at the first evaluation of a call, and returns its end.
     fn deadline_at(&mut self, call: &Call, address: u64) -> Result<Option<Deadline>, Errno> {
-        let convert = if call.number == Sysno::select { time::of_timeval } else { time::of_timespec };
-        match self.state(call).deadline {
-            None => Ok(self.deadline(call, call.tracee.read_optional(address)?.map(convert).transpose()?)),
-            known => Ok(known),
+        if let Some(known) = self.state(call).deadline {
+            return Ok(Some(known));
         }
+
+        let limit = match call.number {
+            Sysno::select => call.tracee.read_optional(address)?.map(time::of_timeval),
+            _ => call.tracee.read_optional(address)?.map(time::of_timespec),
+        };
+        Ok(self.deadline(call, limit.transpose()?))
     }
 
     /// Ends an evaluation that has found no event: the call waits for these sources, or its time is over.

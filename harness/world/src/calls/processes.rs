@@ -5,8 +5,8 @@ use nix::errno::Errno;
 use nix::libc;
 use syscalls::Sysno;
 
-use super::machine::NO_USAGE;
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::{ChildStatus, Rusage};
 use crate::process::Death;
 use crate::wait::{Source, Wait};
 use crate::world::World;
@@ -51,7 +51,7 @@ impl World {
         let (options, usage) = if call.number == Sysno::wait4 { (2, 3) } else { (3, 4) };
         if call.int(options) & (libc::WSTOPPED | libc::WCONTINUED) != 0 {
             if let Some(outcome) = self.report_stop(call, call.int(options))? {
-                call.tracee.write_optional(call.arguments[usage], &NO_USAGE)?;
+                call.tracee.write_optional(call.arguments[usage], &Rusage::default())?;
                 return Ok(outcome);
             }
             self.watch(call.thread, Source::StopsOfChildren(call.process));
@@ -61,12 +61,15 @@ impl World {
         arguments[options] |= libc::WNOHANG as u64;
 
         let result = self.execute_instead(call, call.number, arguments)?;
-        call.tracee.write_optional(call.arguments[usage], &NO_USAGE)?;
+        call.tracee.write_optional(call.arguments[usage], &Rusage::default())?;
 
-        // `waitid` names the child in the fifth word of its description.
-        let info =
-            if call.number == Sysno::waitid { call.tracee.read_optional::<[i32; 5]>(call.arguments[2])? } else { None };
-        if result > 0 || info.is_some_and(|info| info[4] != 0) {
+        // `waitid` names the child in its description, and not in its result.
+        let info = if call.number == Sysno::waitid {
+            call.tracee.read_optional::<ChildStatus>(call.arguments[2])?
+        } else {
+            None
+        };
+        if result > 0 || info.is_some_and(|info| info.child != 0) {
             self.bury_postponed()?;
             return Ok(Outcome::Return(result));
         }
@@ -108,7 +111,8 @@ impl World {
                 return Ok(Some(Outcome::Return(id.into())));
             }
 
-            call.tracee.write_optional(call.arguments[2], &[libc::SIGCHLD, 0, code, 0, id, 0, signal])?;
+            let info = ChildStatus { signal: libc::SIGCHLD, code, child: id, status: signal, ..ChildStatus::default() };
+            call.tracee.write_optional(call.arguments[2], &info)?;
             return Ok(Some(Outcome::DONE));
         }
         Ok(None)

@@ -13,10 +13,10 @@ use rand::RngExt;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::bytes_of;
 use crate::descriptor::{Kind, events};
 use crate::net::interfaces::NETLINK_PORT;
 use crate::net::{Family, Protocol, SocketId};
-use crate::tracee::bytes_of;
 use crate::world::World;
 
 /// The length of a `struct sockaddr_storage`.

@@ -13,11 +13,12 @@ use syscalls::Sysno;
 
 use super::names::At;
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::bytes_of;
+use crate::abi::{Device, Statfs, Statx, Timespec, Timeval, Utimbuf};
 use crate::descriptor::{Kind, Listing, OpenFile, path_of};
 use crate::machine::inodes::Inode;
 use crate::machine::proc_files;
 use crate::time::{self, ClockKind};
-use crate::tracee::bytes_of;
 use crate::world::World;
 
 const BLOCK_BYTES: i64 = 4_096;
@@ -68,7 +69,7 @@ impl World {
         let [folder, path, flags, _, address, _] = call.arguments;
         let arguments = [folder, path, address, flags & !(libc::AT_STATX_SYNC_TYPE as u64), 0, 0];
         let stat = self.attributes(call, address, |world| world.execute_instead(call, Sysno::newfstatat, arguments))?;
-        call.tracee.write_array(address, &extended(&stat))?;
+        call.tracee.write(address, &extended(&stat))?;
         Ok(Outcome::DONE)
     }
 
@@ -105,7 +106,7 @@ impl World {
             stat = disk.attributes(stat);
         }
 
-        let [seconds, nanoseconds] = self.inodes.modified(&inode, &stat);
+        let Timespec { seconds, nanoseconds } = self.inodes.modified(&inode, &stat);
         (stat.st_atime, stat.st_mtime, stat.st_ctime) = (seconds, seconds, seconds);
         (stat.st_atime_nsec, stat.st_mtime_nsec, stat.st_ctime_nsec) = (nanoseconds, nanoseconds, nanoseconds);
 
@@ -135,9 +136,19 @@ impl World {
             _ => EXT4_TYPE,
         };
 
-        // The type, the sizes in blocks and in files, an id, the longest name, and the size of a fragment.
-        call.tracee
-            .write(address, &[kind, BLOCK_BYTES, BLOCKS, free, free, BLOCKS, BLOCKS / 2, 1, 255, BLOCK_BYTES])?;
+        let description = Statfs {
+            kind,
+            block_size: BLOCK_BYTES,
+            blocks: BLOCKS,
+            free_blocks: free,
+            available_blocks: free,
+            files: BLOCKS,
+            free_files: BLOCKS / 2,
+            id: 1,
+            longest_name: 255,
+            fragment_size: BLOCK_BYTES,
+        };
+        call.tracee.write(address, &description)?;
         Ok(Outcome::DONE)
     }
 
@@ -213,13 +224,19 @@ impl World {
 
         let time = match call.number {
             _ if times == 0 => self.read_clock(call.machine, ClockKind::Wall),
-            Sysno::utime => Duration::from_secs(call.tracee.read::<[u64; 2]>(times)?[1]),
-            Sysno::utimensat => match call.tracee.read::<[[i64; 2]; 2]>(times)?[1] {
-                [_, libc::UTIME_OMIT] => return Ok(Outcome::DONE),
-                [_, libc::UTIME_NOW] => self.read_clock(call.machine, ClockKind::Wall),
-                time => time::of_timespec(time).unwrap_or_default(),
-            },
-            _ => time::of_timeval(call.tracee.read::<[[i64; 2]; 2]>(times)?[1]).unwrap_or_default(),
+            Sysno::utime => Duration::from_secs(call.tracee.read::<Utimbuf>(times)?.modified),
+            Sysno::utimensat => {
+                let [_accessed, modified]: [Timespec; 2] = call.tracee.read(times)?;
+                match modified.nanoseconds {
+                    libc::UTIME_OMIT => return Ok(Outcome::DONE),
+                    libc::UTIME_NOW => self.read_clock(call.machine, ClockKind::Wall),
+                    _ => time::of_timespec(modified).unwrap_or_default(),
+                }
+            }
+            _ => {
+                let [_accessed, modified]: [Timeval; 2] = call.tracee.read(times)?;
+                time::of_timeval(modified).unwrap_or_default()
+            }
         };
 
         let follows = call.number != Sysno::utimensat || call.int(3) & libc::AT_SYMLINK_NOFOLLOW == 0;
@@ -235,25 +252,30 @@ impl World {
     }
 }
 
-/// Returns a `struct statx` (linux/stat.h).
-fn extended(stat: &libc::stat) -> Vec<u8> {
-    const LENGTH: usize = 256;
+fn extended(stat: &libc::stat) -> Statx {
+    let time = Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec };
 
-    let time = [stat.st_mtime, stat.st_mtime_nsec];
-    let no_birth = [0, 0];
-    let devices = [stat.st_rdev, stat.st_dev].map(|device| [libc::major(device), libc::minor(device)]);
+    Statx {
+        mask: libc::STATX_BASIC_STATS,
+        block_size: stat.st_blksize as u32,
+        links: stat.st_nlink as u32,
+        user: stat.st_uid,
+        group: stat.st_gid,
+        mode: stat.st_mode as u16,
+        inode: stat.st_ino,
+        size: stat.st_size,
+        blocks: stat.st_blocks,
+        accessed: time,
+        changed: time,
+        modified: time,
+        special_device: device(stat.st_rdev),
+        device: device(stat.st_dev),
+        ..Statx::default()
+    }
+}
 
-    // The zeros are the attributes and their mask.
-    let mut bytes = [
-        bytes_of(&[libc::STATX_BASIC_STATS, stat.st_blksize as u32, 0, 0]),
-        bytes_of(&[stat.st_nlink as u32, stat.st_uid, stat.st_gid, stat.st_mode]),
-        bytes_of(&[stat.st_ino.cast_signed(), stat.st_size, stat.st_blocks, 0]),
-        bytes_of(&[time, no_birth, time, time]),
-        bytes_of(&devices),
-    ]
-    .concat();
-    bytes.resize(LENGTH, 0);
-    bytes
+fn device(number: libc::dev_t) -> Device {
+    Device { major: libc::major(number), minor: libc::minor(number) }
 }
 
 /// Returns a `struct linux_dirent64`. `next` is the position of the entry after it.

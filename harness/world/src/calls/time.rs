@@ -7,6 +7,7 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::{Itimerspec, Itimerval, Sigevent, Timespec, Timex};
 use crate::descriptor::Kind;
 use crate::process::timers::{Effect, Setting, TimerId};
 use crate::time::{self, ClockKind, Deadline};
@@ -18,9 +19,6 @@ const USUAL_SLACK: Duration = Duration::from_micros(50);
 
 /// The longest sleep of Go's monitor thread while it looks often.
 const SHORT_SLEEP: Duration = Duration::from_millis(2);
-
-/// A `struct itimerspec` or a `struct itimerval`: the interval, and the value.
-type Times = [[i64; 2]; 2];
 
 impl World {
     pub(super) fn tell_time(&mut self, call: &Call) -> CallResult {
@@ -61,7 +59,7 @@ impl World {
     }
 
     pub(super) fn tell_resolution(call: &Call) -> CallResult {
-        call.tracee.write_optional(call.arguments[1], &[0_i64, 1])?;
+        call.tracee.write_optional(call.arguments[1], &Timespec { seconds: 0, nanoseconds: 1 })?;
         Ok(Outcome::DONE)
     }
 
@@ -72,10 +70,8 @@ impl World {
             return Err(Errno::EPERM.into());
         }
 
-        // In a `struct timex`, the time and the length of a tick follow nine other words.
-        let mut state = [0_i64; 26];
-        state[9..11].copy_from_slice(&time::timeval(self.read_clock(call.machine, ClockKind::Wall)));
-        state[11] = 10_000;
+        let time = time::timeval(self.read_clock(call.machine, ClockKind::Wall));
+        let state = Timex { time, tick: 10_000, ..Timex::default() };
         call.tracee.write(address, &state)?;
         Ok(Outcome::DONE)
     }
@@ -135,14 +131,15 @@ impl World {
             _ if call.int(0) != libc::ITIMER_REAL => Setting::default(),
             Sysno::getitimer => self.timer_setting(timer),
             _ => {
-                let [interval, value]: Times = call.tracee.read_optional(second)?.unwrap_or_default();
+                let Itimerval { interval, value } = call.tracee.read_optional(second)?.unwrap_or_default();
                 let setting = Setting { interval: time::of_timeval(interval)?, value: time::of_timeval(value)? };
                 self.set_timer(timer, setting, false)
             }
         };
 
         let address = if call.number == Sysno::getitimer { second } else { third };
-        call.tracee.write_optional(address, &[before.interval, before.value].map(time::timeval))?;
+        let before = Itimerval { interval: time::timeval(before.interval), value: time::timeval(before.value) };
+        call.tracee.write_optional(address, &before)?;
         Ok(Outcome::DONE)
     }
 
@@ -151,16 +148,16 @@ impl World {
         let id = self.process(process).timers.iter().position(Option::is_none);
         let id = id.unwrap_or(self.process(process).timers.len());
 
-        // A `struct sigevent` begins with a value of two words, the signal, the way of its delivery, and a thread.
-        let usual = [id as i32, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
-        let [low, high, signal, delivery, thread] = call.tracee.read_optional(call.arguments[1])?.unwrap_or(usual);
+        let usual = Sigevent { value: [id as i32, 0], signal: libc::SIGALRM, delivery: libc::SIGEV_SIGNAL, thread: 0 };
+        let Sigevent { value, signal, delivery, thread } =
+            call.tracee.read_optional(call.arguments[1])?.unwrap_or(usual);
         let thread = match delivery {
             libc::SIGEV_THREAD_ID => Some(self.find_thread(process, thread).ok_or(Errno::EINVAL)?),
             _ => None,
         };
         let effect = match delivery {
             libc::SIGEV_NONE => Effect::None,
-            _ => Effect::Signal { process, thread, signal, id: id as i32, value: [low, high] },
+            _ => Effect::Signal { process, thread, signal, id: id as i32, value },
         };
 
         call.tracee.write(call.arguments[2], &(id as i32))?;
@@ -209,11 +206,13 @@ impl World {
         let (before, address) = match call.number {
             Sysno::timer_gettime | Sysno::timerfd_gettime => (self.timer_setting(timer), second),
             _ => {
-                let [interval, value]: Times = call.tracee.read(third)?;
+                let Itimerspec { interval, value } = call.tracee.read(third)?;
                 let setting = Setting { interval: time::of_timespec(interval)?, value: time::of_timespec(value)? };
                 (self.set_timer(timer, setting, call.int(1) & libc::TIMER_ABSTIME != 0), fourth)
             }
         };
-        Ok(call.tracee.write_optional(address, &[before.interval, before.value].map(time::timespec))?)
+
+        let before = Itimerspec { interval: time::timespec(before.interval), value: time::timespec(before.value) };
+        Ok(call.tracee.write_optional(address, &before)?)
     }
 }

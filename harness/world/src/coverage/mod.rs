@@ -17,12 +17,12 @@ use rustc_hash::FxHashSet;
 
 use crate::halt::Halt;
 use crate::process::{ProcessId, Thread, ThreadId};
-use crate::tracee::{Registers, Stop};
+use crate::tracee::BREAKPOINT;
+use crate::tracee::CallRegisters;
+use crate::tracee::Stop;
 use crate::world::World;
 use functions::Elf;
 
-/// The instruction `int3`.
-const BREAKPOINT: u8 = 0xcc;
 /// The bytes that a tracer writes at once.
 const WORD: usize = size_of::<usize>();
 /// A larger file is not read, and has no breakpoints.
@@ -176,7 +176,7 @@ impl World {
         let index = coverage.program_at(&folder.join("exe"))?;
         let program = &coverage.programs[index];
 
-        let [_, entry] = process.image.auxiliary.iter().find(|[key, _]| *key == libc::AT_ENTRY)?;
+        let entry = process.image.auxiliary.iter().find(|entry| entry.key == libc::AT_ENTRY)?.value;
         let address = program.start.wrapping_add(entry.wrapping_sub(program.entry));
 
         // Unlike process_vm_writev(2), this file lets a tracer write to memory that is read-only.
@@ -203,8 +203,8 @@ impl World {
         let Some((loaded, coverage)) = self.process(process).code.zip(self.coverage.as_mut()) else { return Ok(false) };
 
         let registers = tracee.registers()?;
-        let rip = registers.rip.wrapping_sub(1);
-        let offset = rip.wrapping_sub(loaded.address) as usize;
+        let breakpoint = registers.breakpoint();
+        let offset = breakpoint.wrapping_sub(loaded.address) as usize;
 
         let Program { code, functions, is_server, .. } = &mut coverage.programs[loaded.program];
         let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
@@ -215,7 +215,7 @@ impl World {
         let offset = offset.min(code.len() - WORD);
         let word = usize::from_ne_bytes(*code[offset..].first_chunk().expect("the code has a word"));
         tracee.write_code(loaded.address + offset as u64, word)?;
-        tracee.set_registers(&Registers { rip, ..registers })?;
+        tracee.set_registers(&registers.at_instruction(breakpoint))?;
 
         // A process that cannot be written to now comes to the breakpoint itself.
         for (_, other) in self.processes.iter().filter(|(other, _)| **other != process) {

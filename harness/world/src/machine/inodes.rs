@@ -12,6 +12,7 @@ use nix::libc;
 use nix::sys::stat::fstat;
 use rustc_hash::FxHashMap;
 
+use crate::abi::Timespec;
 use crate::halt::Halt;
 use crate::process::NamespaceId;
 
@@ -130,14 +131,15 @@ impl Inodes {
 
     /// Returns true if a file of any type has not changed since the world began.
     pub(crate) fn is_untouched(&self, inode: &Inode, stat: &libc::stat) -> bool {
-        let changed = crate::time::of_timespec([stat.st_ctime, stat.st_ctime_nsec]).unwrap_or_default();
+        let changed = crate::time::of_timespec(Timespec { seconds: stat.st_ctime, nanoseconds: stat.st_ctime_nsec })
+            .unwrap_or_default();
         inode.modified.get().is_none() && changed < self.started
     }
 
     /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.
-    pub(crate) fn modified(&self, inode: &Inode, stat: &libc::stat) -> [i64; 2] {
+    pub(crate) fn modified(&self, inode: &Inode, stat: &libc::stat) -> Timespec {
         match self.is_input(inode, stat) {
-            true => [stat.st_mtime, stat.st_mtime_nsec],
+            true => Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec },
             false => crate::time::timespec(inode.modified.get().unwrap_or(self.epoch)),
         }
     }

@@ -10,12 +10,12 @@ use nix::sys::stat;
 use rand::RngExt;
 
 use super::{FREE_MEMORY_BYTES, MEMORY_BYTES};
+use crate::abi::bytes_of;
 use crate::calls::Call;
 use crate::descriptor::Kind;
 use crate::net::table::{OpenSocket, SocketTable};
 use crate::process::{Process, Thread};
 use crate::time::ClockKind;
-use crate::tracee::bytes_of;
 use crate::world::World;
 
 /// The memory that every process claims to use, in pages.

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use nix::errno::Errno;
 use nix::libc;
 
-use crate::tracee::bytes_of;
+use crate::abi::bytes_of;
 
 /// The port of every netlink socket. No two of them ever meet.
 pub(crate) const NETLINK_PORT: u32 = 1;

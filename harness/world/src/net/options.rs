@@ -7,6 +7,7 @@ use nix::errno::Errno;
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
 use super::{Network, Protocol, Role, SocketId};
+use crate::abi::Timeval;
 use crate::time;
 
 /// The buffers of a socket that sets none, in bytes. Linux lets the first grow to this size on a fast link.
@@ -185,7 +186,10 @@ impl Network {
     /// Returns the time limit of a socket that is named `SO_RCVTIMEO` or `SO_SNDTIMEO`.
     pub(crate) fn timeout(&self, id: SocketId, name: i32) -> Option<Duration> {
         let (seconds, rest) = self.socket(id).options.0.get(&(SOL_SOCKET, name))?.split_first_chunk()?;
-        let limit = time::of_timeval([i64::from_le_bytes(*seconds), i64::from_le_bytes(*rest.first_chunk()?)]);
+        let limit = time::of_timeval(Timeval {
+            seconds: i64::from_le_bytes(*seconds),
+            microseconds: i64::from_le_bytes(*rest.first_chunk()?),
+        });
         limit.ok().filter(|limit| !limit.is_zero())
     }
 }

@@ -7,26 +7,27 @@
 use nix::libc;
 
 use super::{Thread, ThreadId};
+use crate::abi::Sigaction;
 use crate::halt::Halt;
 use crate::tracee::signal_bit;
 use crate::world::World;
 
-/// An action other than the default, as a `struct sigaction` of the kernel: handler, flags, restorer and mask.
+/// An action other than the default.
 #[derive(Clone, Copy)]
-pub(crate) struct FaultAction([u64; 4]);
+pub(crate) struct FaultAction(Sigaction);
 
 impl FaultAction {
-    pub(crate) fn of(words: [u64; 4]) -> Option<FaultAction> {
-        (words[0] != libc::SIG_DFL as u64).then_some(FaultAction(words))
+    pub(crate) fn of(action: Sigaction) -> Option<FaultAction> {
+        (action.handler != libc::SIG_DFL as u64).then_some(FaultAction(action))
     }
 
     pub(super) fn ignores(self) -> bool {
-        self.0[0] == libc::SIG_IGN as u64
+        self.0.handler == libc::SIG_IGN as u64
     }
 
     /// Returns true if its handler runs only once.
     pub(super) fn is_one_shot(self) -> bool {
-        !self.ignores() && self.0[1] as i32 & libc::SA_RESETHAND != 0
+        !self.ignores() && self.0.flags as i32 & libc::SA_RESETHAND != 0
     }
 }
 

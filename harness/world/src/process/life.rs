@@ -22,7 +22,8 @@ use super::{NamespaceId, Process, ProcessId, Thread, ThreadId, ThreadState};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
-use crate::tracee::{self, Image, Registers, Stop, Tracee};
+use crate::tracee::CallRegisters;
+use crate::tracee::{self, Image, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;
 
@@ -76,7 +77,7 @@ impl World {
             number: self.number_thread(self.process(process).machine),
             ids: Vec::new(),
             state: ThreadState::Waiting,
-            registers: Registers { orig_rax: u64::MAX, ..tracee.registers()? },
+            registers: tracee.registers()?.without_call(),
             call: None,
             alarm: None,
             may_have_signal: false,
@@ -119,8 +120,9 @@ impl World {
     /// Adds the thread or process that the running thread has just made.
     pub(crate) fn adopt(&mut self, creator: ThreadId, is_vfork: bool) -> Result<(), Halt> {
         let Thread { tracee, process: parent, registers, .. } = *self.thread(creator);
-        let flags = if registers.orig_rax == Sysno::clone.id() as u64 { registers.rdi as i32 } else { 0 };
-        self.thread_mut(creator).registers.orig_rax = u64::MAX;
+        let flags =
+            if registers.call_number() == Sysno::clone.id() as u64 { registers.arguments()[0] as i32 } else { 0 };
+        self.thread_mut(creator).registers = registers.without_call();
 
         let child = tracee.other_thread()?;
         if child.wait()? != Stop::Signal(libc::SIGSTOP) {
@@ -183,13 +185,11 @@ impl World {
 
     /// Prepares the program that the running thread has just executed.
     pub(crate) fn begin_program(&mut self, id: ThreadId) -> Result<(), Halt> {
-        const CODE_SEGMENT_OF_64_BITS: u64 = 0x33;
-
-        let Thread { tracee, process, .. } = *self.thread(id);
-        self.thread_mut(id).registers.orig_rax = u64::MAX;
+        let Thread { tracee, process, registers, .. } = *self.thread(id);
+        self.thread_mut(id).registers = registers.without_call();
         tracee.resume_to_edge(0)?;
         tracee.wait()?;
-        if tracee.registers()?.cs != CODE_SEGMENT_OF_64_BITS {
+        if !tracee.registers()?.is_64_bit() {
             return Err(Halt::Unsupported { place: self.place(id), what: "32-bit code".to_owned() });
         }
 
@@ -230,13 +230,12 @@ impl World {
 
     /// Ends the running thread, which stands at its `exit`.
     pub(crate) fn end_thread(&mut self, id: ThreadId) -> Result<(), Halt> {
-        let Thread { tracee, process, clear_on_exit, mut registers, .. } = *self.thread(id);
+        let Thread { tracee, process, clear_on_exit, registers, .. } = *self.thread(id);
         let Process { threads, machine, pid, .. } = self.process(process);
         let (machine, pid) = (*machine, *pid);
 
         if threads.iter().all(|other| *other == id || self.thread(*other).state == ThreadState::Exited) {
-            registers.orig_rax = Sysno::exit_group.id() as u64;
-            tracee.set_registers(&registers)?;
+            tracee.set_registers(&registers.with_call(Sysno::exit_group, registers.arguments()))?;
             return self.end_process(process, Death::Resumed(tracee, 0));
         }
 

@@ -7,7 +7,8 @@ use syscalls::Sysno;
 use super::{Death, ProcessId, Thread, ThreadId, ThreadState};
 use crate::descriptor::Kind;
 use crate::halt::Halt;
-use crate::tracee::{Registers, Status, signal_bit};
+use crate::tracee::CallRegisters;
+use crate::tracee::{Status, signal_bit};
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 
@@ -142,15 +143,16 @@ impl World {
     pub(crate) fn interrupt(&mut self, id: ThreadId, wait: Wait) -> Result<(), Halt> {
         let thread = self.thread_mut(id);
         let code = if wait.on_signal == OnSignal::Restart { ERESTARTSYS } else { ERESTARTNOHAND };
-        thread.interrupted = Some(Registers { rax: (-code).cast_unsigned(), ..thread.registers });
+        thread.interrupted = Some(thread.registers.with_result(-code));
 
         if wait.mask == 0 {
             return self.answer(id, -i64::from(libc::EINTR));
         }
 
         // This call changes the mask until the handler returns, as the waiting one would have, and ends at once.
-        let orig_rax = Sysno::rt_sigsuspend.id() as u64;
-        thread.tracee.set_registers(&Registers { orig_rax, rdi: wait.mask, rsi: 8, ..thread.registers })
+        let mut arguments = thread.registers.arguments();
+        arguments[..2].copy_from_slice(&[wait.mask, size_of::<u64>() as u64]);
+        thread.tracee.set_registers(&thread.registers.with_call(Sysno::rt_sigsuspend, arguments))
     }
 
     /// Handles a signal that the running thread is about to get. Returns false if the thread does not go on with it.
@@ -162,7 +164,10 @@ impl World {
 
         // The description of SIGCHLD has the CPU time of the child.
         if signal == libc::SIGCHLD {
-            tracee.edit_signal(|info| info[8..12].fill(0))?;
+            tracee.edit_signal(|info| {
+                info.user_time = 0;
+                info.system_time = 0;
+            })?;
         }
         if signal == libc::SIGSEGV {
             self.process_mut(process).fault_action.take_if(|action| action.is_one_shot());

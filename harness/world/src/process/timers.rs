@@ -5,10 +5,10 @@ use std::time::Duration;
 use nix::libc;
 
 use super::{ProcessId, ThreadId};
+use crate::abi::TimerSignal;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::time::{ClockKind, Deadline, Entry};
-use crate::tracee::SignalInfo;
 use crate::wait::Source;
 use crate::world::{Event, World};
 
@@ -132,21 +132,21 @@ impl World {
             Effect::Notify(source) => self.notify(source),
             Effect::Alarm(process) => self.send_signal(process, libc::SIGALRM)?,
             Effect::Signal { process, thread, signal, id, value } => {
-                let mut info = SignalInfo::default();
-                info[..8].copy_from_slice(&[signal, 0, libc::SI_TIMER, 0, id, 0, value[0], value[1]]);
+                let info = TimerSignal { signal, code: libc::SI_TIMER, timer: id, value, ..TimerSignal::default() };
                 self.queue_signal(process, thread, &info);
             }
         }
         Ok(())
     }
 
-    fn queue_signal(&mut self, process: ProcessId, thread: Option<ThreadId>, info: &SignalInfo) {
+    fn queue_signal(&mut self, process: ProcessId, thread: Option<ThreadId>, info: &TimerSignal) {
         let pid = self.process(process).pid.as_raw();
-        let signal = info[0];
+        let signal = info.signal;
 
-        // SAFETY: the description has the size of a `siginfo_t`.
         match thread.map(|thread| self.threads.get(&thread)) {
+            // SAFETY: the description has the size of a `siginfo_t`.
             None => unsafe { libc::syscall(libc::SYS_rt_sigqueueinfo, pid, signal, info) },
+            // SAFETY: as above.
             Some(Some(it)) => unsafe {
                 libc::syscall(libc::SYS_rt_tgsigqueueinfo, pid, it.tracee.0.as_raw(), signal, info)
             },

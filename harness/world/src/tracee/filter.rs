@@ -3,6 +3,7 @@
 use nix::libc;
 use syscalls::Sysno;
 
+use super::arch::ARCHITECTURE;
 use super::quick_poll;
 
 /// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files.
@@ -42,9 +43,6 @@ const UNSEEN_COMMANDS: [(Sysno, u32); 6] = [
     (Sysno::ioctl, libc::TCGETS as u32),
     (Sysno::ioctl, libc::TIOCGWINSZ as u32),
 ];
-
-/// `AUDIT_ARCH_X86_64` of linux/audit.h.
-const ARCHITECTURE: u32 = 0xc000_003e;
 
 /// The offsets in a `struct seccomp_data`. The upper half of a value follows its lower half.
 const NUMBER: u32 = 0;

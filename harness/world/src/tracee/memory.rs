@@ -9,35 +9,12 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::Tracee;
+use crate::abi::{Plain, bytes_of};
 
 const PAGE: u64 = 4096;
 
 /// The most buffers of one call (`UIO_MAXIOV`).
 const MAX_BUFFERS: u64 = 1024;
-
-/// A type that is copied byte by byte.
-///
-/// # Safety
-/// It must have no padding, and every pattern of bits must be a value of it.
-pub(crate) unsafe trait Plain: Copy {}
-
-// SAFETY: these are integers, and structures of integers whose padding is declared as fields.
-unsafe impl Plain for u8 {}
-unsafe impl Plain for u16 {}
-unsafe impl Plain for i32 {}
-unsafe impl Plain for u32 {}
-unsafe impl Plain for i64 {}
-unsafe impl Plain for u64 {}
-unsafe impl Plain for Buffer {}
-unsafe impl Plain for libc::stat {}
-unsafe impl Plain for libc::pollfd {}
-unsafe impl Plain for libc::epoll_event {}
-unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
-
-pub(crate) fn bytes_of<T: Plain>(values: &[T]) -> &[u8] {
-    // SAFETY: a plain type has no padding.
-    unsafe { std::slice::from_raw_parts(values.as_ptr().cast(), size_of_val(values)) }
-}
 
 /// A range of a thread's memory: a `struct iovec`.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +23,9 @@ pub(crate) struct Buffer {
     pub address: u64,
     pub length: usize,
 }
+
+// SAFETY: it is two words.
+unsafe impl Plain for Buffer {}
 
 impl Buffer {
     /// Returns the part of some buffers that follows their first `skipped` bytes.

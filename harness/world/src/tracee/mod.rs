@@ -1,16 +1,11 @@
 //! The mechanisms by which a thread is stopped, looked at and changed (ptrace(2)). They know nothing of the world.
 
-mod counter;
 mod filter;
-mod instructions;
 mod memory;
-mod operand;
 mod processor;
 mod program;
-pub(crate) mod quick_poll;
-pub(crate) mod spin;
-mod vdso;
 mod watchdog;
+mod x86_64;
 
 use std::fs;
 use std::io;
@@ -22,25 +17,15 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::Pid;
 
+use crate::abi::{PeekSignals, SignalInfo};
 use crate::halt::Halt;
-pub(crate) use counter::DeniedCounter;
-pub use instructions::can_trap_cpuid;
-pub(crate) use instructions::emulate;
-pub(crate) use memory::{Buffer, bytes_of};
+pub use arch::can_trap_cpuid;
+pub(crate) use arch::{BREAKPOINT, CallRegisters, DeniedCounter, Registers, emulate, quick_poll, spin};
+pub(crate) use memory::Buffer;
 pub(crate) use processor::Processor;
 pub(crate) use program::{Image, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
-
-/// The general registers of a thread.
-pub(crate) type Registers = libc::user_regs_struct;
-
-/// The length of the instruction `syscall`.
-const SYSCALL_LENGTH: u64 = 2;
-
-/// Returns the registers with which a thread makes the call again at which it has stopped.
-pub(crate) fn before_call(registers: Registers) -> Registers {
-    Registers { rip: registers.rip - SYSCALL_LENGTH, rax: registers.orig_rax, orig_rax: u64::MAX, ..registers }
-}
+use x86_64 as arch;
 
 /// The options of all tracees. With the last, the kernel kills them when the world ends in whichever way.
 const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
@@ -175,22 +160,6 @@ impl Tracee {
         unsafe { self.request(libc::PTRACE_POKETEXT as _, address as usize, word) }.map(drop)
     }
 
-    pub(crate) fn registers(self) -> Result<Registers, Halt> {
-        // SAFETY: this request writes that structure.
-        unsafe { self.fetch(libc::PTRACE_GETREGS as _, 0) }
-    }
-
-    pub(crate) fn set_registers(self, registers: &Registers) -> Result<(), Halt> {
-        // SAFETY: this request reads that structure.
-        unsafe { self.request(libc::PTRACE_SETREGS as _, 0, std::ptr::from_ref(registers) as usize) }.map(drop)
-    }
-
-    /// Returns the result of the call that it has just made.
-    pub(crate) fn result(self) -> Result<i64, Halt> {
-        // SAFETY: this request writes one word.
-        unsafe { self.fetch(libc::PTRACE_PEEKUSER as _, std::mem::offset_of!(Registers, rax)) }
-    }
-
     /// Returns the thread that it has just made, or the one that it was before it executed a program.
     pub(crate) fn other_thread(self) -> Result<Tracee, Halt> {
         // SAFETY: this request writes one word.
@@ -216,13 +185,13 @@ impl Tracee {
 
     /// Returns the signals that wait for it or its process.
     pub(crate) fn pending_signals(self) -> Result<u64, Halt> {
-        const SHARED_QUEUE: u64 = 1;
+        const SHARED_QUEUE: u32 = 1;
         const BATCH: usize = 8;
 
         let mut pending = 0;
         for queue in [0, SHARED_QUEUE] {
             for first in (0..).step_by(BATCH) {
-                let wanted: [u64; 2] = [first, queue | (BATCH as u64) << 32];
+                let wanted = PeekSignals { first, flags: queue, count: BATCH as u32 };
                 let mut infos = [SignalInfo::default(); BATCH];
 
                 // SAFETY: the request is a `struct ptrace_peeksiginfo_args`, and there is room for all that it asks for.
@@ -230,7 +199,7 @@ impl Tracee {
                     unsafe { self.request(PTRACE_PEEKSIGINFO, &raw const wanted as usize, &raw mut infos as usize) }?;
 
                 for info in &infos[..count as usize] {
-                    pending |= signal_bit(info[0]);
+                    pending |= signal_bit(info.head.signal);
                 }
                 if (count as usize) < BATCH {
                     break;
@@ -292,9 +261,6 @@ impl Tracee {
 const PTRACE_PEEKSIGINFO: u32 = 0x4209;
 const PTRACE_GETSIGMASK: u32 = 0x420a;
 const PTRACE_SETSIGMASK: u32 = 0x420b;
-
-/// A `siginfo_t` as words: the signal, an error, a code, padding, and what belongs to that code.
-pub(crate) type SignalInfo = [i32; 32];
 
 /// Returns the set that has only this signal.
 pub(crate) const fn signal_bit(signal: i32) -> u64 {

@@ -12,9 +12,11 @@ use nix::unistd::{Pid, setsid};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use syscalls::Sysno;
 
-use super::instructions::ARCH_SET_CPUID;
-use super::vdso::{self, Vdso};
+use super::CallRegisters;
+use super::arch::vdso::{self, Vdso};
+use super::arch::{ARCH_SET_CPUID, CALL};
 use super::{Registers, Stop, Tracee, filter};
+use crate::abi::{AuxiliaryEntry, Sigaction};
 use crate::halt::Halt;
 
 /// The limit of open files. A higher one would cost a stop for each number in programs that close them all.
@@ -22,9 +24,6 @@ const MAX_OPEN_FILES: u64 = 16_384;
 
 /// The size of the stack, which decides where the kernel puts all other memory.
 const STACK_BYTES: u64 = 8 << 20;
-
-/// The instruction `syscall`.
-const CALL: usize = 0x05_0f;
 
 /// Starts the first program of a world. It stops before its first instruction.
 pub(crate) fn spawn(command: &mut Command) -> Result<Tracee, Halt> {
@@ -68,7 +67,7 @@ fn prepare() -> io::Result<()> {
 pub(crate) struct Image {
     pub vdso: Vdso,
     /// Its auxiliary vector as it was changed (getauxval(3)).
-    pub auxiliary: Vec<[u64; 2]>,
+    pub auxiliary: Vec<AuxiliaryEntry>,
     /// The address of some memory that only the world uses.
     spare: u64,
 }
@@ -84,7 +83,7 @@ impl Image {
         traps_cpuid: bool,
     ) -> Result<Image, Halt> {
         let injector = Injector::begin(tracee)?;
-        let stack = injector.registers.rsp;
+        let stack = injector.registers.stack();
         let (start, mut auxiliary) = auxiliary_vector(tracee, stack).map_err(Halt::at("read a program's stack"))?;
 
         // The word before the vector is zero, and so an empty name.
@@ -105,7 +104,7 @@ impl Image {
         injector.end()?;
 
         let mut write = || {
-            for [key, value] in &mut auxiliary {
+            for AuxiliaryEntry { key, value } in &mut auxiliary {
                 match *key {
                     libc::AT_SYSINFO_EHDR => *value = pages + vdso::OBJECT as u64,
                     libc::AT_RANDOM => tracee.write(*value, &random)?,
@@ -119,12 +118,12 @@ impl Image {
     }
 
     /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
-    pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: [u64; 4]) -> Result<(), Halt> {
+    pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: Sigaction) -> Result<(), Halt> {
         let registers = tracee.registers()?;
         tracee.write(self.spare, &action).map_err(Halt::at("write the action for a signal"))?;
 
         // The program's own code may lie in shared memory that even a tracer cannot write.
-        tracee.set_registers(&Registers { rip: self.spare + size_of_val(&action) as u64, ..registers })?;
+        tracee.set_registers(&registers.at_instruction(self.spare + size_of_val(&action) as u64))?;
         let injector = Injector::begin(tracee)?;
         injector.call(Sysno::rt_sigaction, [signal as u64, self.spare, 0, size_of::<u64>() as u64, 0, 0])?;
         injector.end()?;
@@ -133,7 +132,7 @@ impl Image {
 }
 
 /// Finds the auxiliary vector behind the arguments and the environment. Returns its address and its entries.
-fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<[u64; 2]>), Errno> {
+fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<AuxiliaryEntry>), Errno> {
     let arguments: u64 = tracee.read(stack)?;
     let mut start = stack + 8 * (arguments + 2);
 
@@ -148,8 +147,8 @@ fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<[u64; 2]>), 
         }
     }
 
-    let mut entries: Vec<[u64; 2]> = Vec::new();
-    while entries.last().is_none_or(|[key, _]| *key != libc::AT_NULL) {
+    let mut entries: Vec<AuxiliaryEntry> = Vec::new();
+    while entries.last().is_none_or(|entry| entry.key != libc::AT_NULL) {
         entries.push(tracee.read(start + 16 * entries.len() as u64)?);
     }
     Ok((start, entries))
@@ -170,24 +169,13 @@ impl Injector {
         tracee.set_signal_mask(u64::MAX)?;
 
         // SAFETY: the request reads one word.
-        let instruction = unsafe { tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.rip as usize) }?;
-        tracee.write_code(registers.rip, CALL)?;
+        let instruction = unsafe { tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.instruction() as usize) }?;
+        tracee.write_code(registers.instruction(), CALL)?;
         Ok(Injector { tracee, registers, instruction, signal_mask })
     }
 
-    fn call(&self, call: Sysno, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Result<u64, Halt> {
-        let rax = call.id() as u64;
-        self.tracee.set_registers(&Registers {
-            rax,
-            orig_rax: u64::MAX,
-            rdi,
-            rsi,
-            rdx,
-            r10,
-            r8,
-            r9,
-            ..self.registers
-        })?;
+    fn call(&self, call: Sysno, arguments: [u64; 6]) -> Result<u64, Halt> {
+        self.tracee.set_registers(&self.registers.with_next_call(call, arguments))?;
 
         // The call stops at its beginning and at its end. A trap behind it would change the program's own SIGTRAP.
         let mut edges = 0;
@@ -224,8 +212,8 @@ impl Injector {
     }
 
     fn end(self) -> Result<(), Halt> {
-        self.tracee.write_code(self.registers.rip, self.instruction)?;
+        self.tracee.write_code(self.registers.instruction(), self.instruction)?;
         self.tracee.set_signal_mask(self.signal_mask)?;
-        self.tracee.set_registers(&Registers { orig_rax: u64::MAX, ..self.registers })
+        self.tracee.set_registers(&self.registers.without_call())
     }
 }

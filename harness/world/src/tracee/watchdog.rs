@@ -9,6 +9,8 @@ use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction
 use nix::unistd::gettid;
 
 use super::Tracee;
+use crate::abi::Itimerspec;
+use crate::time;
 
 /// The interval between two ticks.
 const TICK: Duration = Duration::from_millis(20);
@@ -34,10 +36,13 @@ impl Ticker {
             TICKS.fetch_add(1, Ordering::Relaxed);
         }
 
-        // A `struct sigevent`: a value of two words, the signal, the way of its delivery, and the thread.
-        let mut event = [0_i32; 16];
-        event[2..5].copy_from_slice(&[libc::SIGALRM, libc::SIGEV_THREAD_ID, gettid().as_raw()]);
-        let times = [crate::time::timespec(TICK); 2];
+        // SAFETY: zeros are a valid `struct sigevent`.
+        let mut event: libc::sigevent = unsafe { std::mem::zeroed() };
+        event.sigev_signo = libc::SIGALRM;
+        event.sigev_notify = libc::SIGEV_THREAD_ID;
+        event.sigev_notify_thread_id = gettid().as_raw();
+
+        let times = Itimerspec { interval: time::timespec(TICK), value: time::timespec(TICK) };
         let mut timer = 0_i32;
 
         // SAFETY: the handler only changes an atomic, and the pointers lead to the structures that the calls expect.

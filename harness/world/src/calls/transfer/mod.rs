@@ -10,17 +10,18 @@ use syscalls::Sysno;
 
 use super::files::{SYNC_FLAGS, file_flags};
 use super::{Call, CallResult, Outcome};
+use crate::abi::{Msghdr, Timeval};
 use crate::descriptor::{Description, Kind, events};
 use crate::time;
 use crate::tracee::Buffer;
 use crate::wait::Wait;
 use crate::world::World;
+use std::mem::offset_of;
 
-/// The offsets in a `struct msghdr` of the length of the address, and of that of the control data with the flags behind
-/// it. The result of a `struct mmsghdr` follows.
-const ADDRESS_LENGTH_OFFSET: u64 = 8;
-const CONTROL_LENGTH_OFFSET: u64 = 40;
-const RESULT_OFFSET: u64 = 56;
+/// The fields of a [`Msghdr`] that a call writes. In a `struct mmsghdr`, its result follows.
+const ADDRESS_LENGTH_OFFSET: u64 = offset_of!(Msghdr, peer_length) as u64;
+const CONTROL_LENGTH_OFFSET: u64 = offset_of!(Msghdr, control_length) as u64;
+const RESULT_OFFSET: u64 = size_of::<Msghdr>() as u64;
 
 /// The most bytes that are copied to or from a stream at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -64,16 +65,16 @@ impl Transfer {
             }
             recvfrom | sendto => Transfer { buffers: one(), flags: call.int(3), peer, peer_length, ..plain },
             _ => {
-                let [peer, peer_length, vector, count, control, length, _]: [u64; 7] = call.tracee.read(address)?;
+                let message: Msghdr = call.tracee.read(address)?;
                 let sends = matches!(call.number, sendmsg | sendmmsg);
                 Transfer {
-                    buffers: call.tracee.read_buffers(vector, count)?,
+                    buffers: call.tracee.read_buffers(message.buffers, message.buffer_count)?,
                     flags: call.int(if matches!(call.number, sendmsg | recvmsg) { 2 } else { 3 }),
                     offset: None,
-                    peer,
-                    peer_length: if sends { peer_length } else { address + ADDRESS_LENGTH_OFFSET },
+                    peer: message.peer,
+                    peer_length: if sends { message.peer_length.into() } else { address + ADDRESS_LENGTH_OFFSET },
                     header: address,
-                    control: Buffer { address: control, length: length as usize },
+                    control: Buffer { address: message.control, length: message.control_length as usize },
                 }
             }
         })
@@ -135,7 +136,7 @@ impl World {
         match &description.kind {
             Kind::Socket(socket) => self.network.timeout(*socket, option),
             Kind::Stream(stream) => {
-                let mut limit = [0_i64; 2];
+                let mut limit = Timeval::default();
                 let mut length = size_of_val(&limit) as libc::socklen_t;
 
                 // SAFETY: there is room for a `struct timeval`. A pipe leaves it as it is.

@@ -276,6 +276,7 @@ impl Transfer {
     fn complete(&self, call: &Call, bytes: usize, sender: &[u8], flags: i32) -> CallResult {
         call.tracee.write_with_length(self.peer, self.peer_length, sender)?;
         if self.header != 0 {
+            // One copy empties the control data, and sets the flags that follow its length.
             call.tracee.write(self.header + CONTROL_LENGTH_OFFSET, &[0, 0, flags])?;
         }
         self.moved(call, bytes)

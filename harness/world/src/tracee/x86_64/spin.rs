@@ -13,8 +13,10 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use nix::libc;
 
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
-use super::{Registers, Stop, Tracee, before_call, quick_poll, signal_bit};
+use super::{Registers, quick_poll};
 use crate::halt::Halt;
+use crate::tracee::CallRegisters;
+use crate::tracee::{Stop, Tracee, signal_bit};
 
 /// The most instructions of a cycle.
 const MAX_LENGTH: usize = 200;
@@ -70,7 +72,7 @@ pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
         match tracee.wait()? {
             Stop::Signal(libc::SIGSTOP) => return Ok(None),
             // The kernel must not make a call while a signal is pending, so the thread steps back.
-            Stop::Call => tracee.set_registers(&before_call(tracee.registers()?))?,
+            Stop::Call => tracee.set_registers(&tracee.registers()?.before_call())?,
             Stop::Edge => quick_poll::reveal(tracee)?,
             other => return Ok(Some(other)),
         }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use nix::libc;
 
-use super::{Registers, Tracee};
+use super::Registers;
+use crate::tracee::Tracee;
 
 /// The options of arch_prctl(2) that allow or forbid `cpuid`.
-pub(super) const ARCH_SET_CPUID: u64 = 0x1012;
+pub(in crate::tracee) const ARCH_SET_CPUID: u64 = 0x1012;
 
 /// The cycles of the simulated processor in a nanosecond.
 const CYCLES: u128 = 2;

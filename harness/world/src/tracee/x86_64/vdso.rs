@@ -13,14 +13,14 @@ use std::time::Duration;
 use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use nix::unistd::ftruncate;
 
-use super::bytes_of;
+use crate::abi::bytes_of;
 
 /// The length of the mapping.
-pub(super) const LENGTH: usize = 0x2000;
+pub(in crate::tracee) const LENGTH: usize = 0x2000;
 /// The offset of room for the world's own use.
-pub(super) const SPARE: usize = 0x100;
+pub(in crate::tracee) const SPARE: usize = 0x100;
 /// The offset of the shared object.
-pub(super) const OBJECT: usize = 0x1000;
+pub(in crate::tracee) const OBJECT: usize = 0x1000;
 /// The offset of the code in that.
 const CODE: usize = 0x800;
 
@@ -199,7 +199,7 @@ pub(crate) struct Vdso(NonNull<Times>);
 
 impl Vdso {
     /// Fills an empty file in memory, and maps it.
-    pub(super) fn create(file: &OwnedFd) -> nix::Result<Vdso> {
+    pub(in crate::tracee) fn create(file: &OwnedFd) -> nix::Result<Vdso> {
         ftruncate(file, LENGTH as i64)?;
         nix::sys::uio::pwrite(file, &shared_object(), OBJECT as i64)?;
 

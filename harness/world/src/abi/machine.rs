@@ -1,0 +1,29 @@
+//! The structures that tell a program of its machine.
+
+use super::plain::structures;
+
+structures! {
+    /// A `struct sysinfo` (sysinfo(2)). Its sizes count in units of `memory_unit` bytes.
+    struct Sysinfo {
+        uptime: u64,
+        loads: [u64; 3],
+        memory: u64,
+        free_memory: u64,
+        shared_memory: u64,
+        buffers: u64,
+        swap: u64,
+        free_swap: u64,
+        processes: u16,
+        padding: [u16; 3],
+        high_memory: u64,
+        free_high_memory: u64,
+        memory_unit: u32,
+        last_padding: u32,
+    }
+
+    /// An entry of the auxiliary vector (getauxval(3)).
+    struct AuxiliaryEntry {
+        key: u64,
+        value: u64,
+    }
+}

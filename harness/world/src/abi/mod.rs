@@ -1,0 +1,59 @@
+//! The structures that programs exchange with a 64-bit Linux.
+//!
+//! Those of the crate `libc` hide their padding, so that copying them would give a program undefined bytes, and a run would
+//! not repeat. The tests compare the layouts.
+
+mod files;
+mod machine;
+mod plain;
+mod signals;
+mod sockets;
+mod time;
+
+pub(crate) use files::*;
+pub(crate) use machine::*;
+pub(crate) use plain::{Plain, bytes_of};
+pub(crate) use signals::*;
+pub(crate) use sockets::*;
+pub(crate) use time::*;
+
+#[cfg(all(test, target_env = "gnu"))]
+mod tests {
+    use std::mem::offset_of;
+
+    use nix::libc;
+
+    use super::*;
+
+    #[test]
+    fn whole_structures_have_the_sizes_of_the_c_library() {
+        assert_eq!(size_of::<Itimerspec>(), size_of::<libc::itimerspec>());
+        assert_eq!(size_of::<Itimerval>(), size_of::<libc::itimerval>());
+        assert_eq!(size_of::<Timex>(), size_of::<libc::timex>());
+        assert_eq!(size_of::<Tms>(), size_of::<libc::tms>());
+        assert_eq!(size_of::<Rusage>(), size_of::<libc::rusage>());
+        assert_eq!(size_of::<SignalInfo>(), size_of::<libc::siginfo_t>());
+        assert_eq!(size_of::<TimerSignal>(), size_of::<libc::siginfo_t>());
+        assert_eq!(size_of::<OpenHow>(), size_of::<libc::open_how>());
+        assert_eq!(size_of::<Utimbuf>(), size_of::<libc::utimbuf>());
+        assert_eq!(size_of::<Statx>(), size_of::<libc::statx>());
+        assert_eq!(size_of::<Msghdr>(), size_of::<libc::msghdr>());
+        assert_eq!(size_of::<Ifconf>(), size_of::<libc::ifconf>());
+        assert_eq!(size_of::<Sysinfo>(), size_of::<libc::sysinfo>());
+    }
+
+    #[test]
+    fn fields_lie_where_the_c_library_has_them() {
+        assert_eq!(offset_of!(Timex, time), offset_of!(libc::timex, time));
+        assert_eq!(offset_of!(Timex, tick), offset_of!(libc::timex, tick));
+        assert_eq!(offset_of!(Sigevent, thread), offset_of!(libc::sigevent, sigev_notify_thread_id));
+        assert_eq!(offset_of!(Statfs, fragment_size), offset_of!(libc::statfs, f_frsize));
+        assert_eq!(offset_of!(Statx, mode), offset_of!(libc::statx, stx_mode));
+        assert_eq!(offset_of!(Statx, modified), offset_of!(libc::statx, stx_mtime));
+        assert_eq!(offset_of!(Statx, device), offset_of!(libc::statx, stx_dev_major));
+        assert_eq!(offset_of!(Msghdr, control_length), offset_of!(libc::msghdr, msg_controllen));
+        assert_eq!(offset_of!(Msghdr, flags), offset_of!(libc::msghdr, msg_flags));
+        assert_eq!(offset_of!(Sysinfo, processes), offset_of!(libc::sysinfo, procs));
+        assert_eq!(offset_of!(Sysinfo, memory_unit), offset_of!(libc::sysinfo, mem_unit));
+    }
+}

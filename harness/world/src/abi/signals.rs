@@ -1,0 +1,60 @@
+//! The structures of signals.
+
+use super::plain::structures;
+
+structures! {
+    /// The kernel's `struct sigaction`, which differs from that of the C library.
+    struct Sigaction {
+        handler: u64,
+        flags: u64,
+        restorer: u64,
+        mask: u64,
+    }
+
+    /// The fields of a `struct sigevent` that the kernel uses (sigevent(3type)).
+    struct Sigevent {
+        value: [i32; 2],
+        signal: i32,
+        delivery: i32,
+        thread: i32,
+    }
+
+    /// The beginning of a `siginfo_t` about a child, as far as waitid(2) writes it.
+    struct ChildStatus {
+        signal: i32,
+        error: i32,
+        code: i32,
+        padding: i32,
+        child: i32,
+        user: u32,
+        status: i32,
+    }
+
+    /// A whole `siginfo_t`. Behind the code, it has the fields of SIGCHLD.
+    struct SignalInfo {
+        head: ChildStatus,
+        padding: i32,
+        user_time: i64,
+        system_time: i64,
+        unused: [u64; 10],
+    }
+
+    /// A whole `siginfo_t` with the fields of a timer.
+    struct TimerSignal {
+        signal: i32,
+        error: i32,
+        code: i32,
+        padding: i32,
+        timer: i32,
+        overruns: i32,
+        value: [i32; 2],
+        unused: [u64; 12],
+    }
+
+    /// A `struct ptrace_peeksiginfo_args` (ptrace(2)).
+    struct PeekSignals {
+        first: u64,
+        flags: u32,
+        count: u32,
+    }
+}
