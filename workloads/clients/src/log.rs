@@ -13,7 +13,9 @@ const MAX_POLLED: usize = 20;
 
 /// A message with its place in its log.
 pub struct Record {
+    /// Its place.
     pub offset: i64,
+    /// The value that was sent.
     pub message: Value,
 }
 

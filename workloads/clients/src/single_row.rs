@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::operation::{Attempt, Invocation, Outcome};
 use crate::transaction::{Procedure, Transaction};
 
+/// Reads, writes, or compares and sets the row of a key.
 pub struct SingleRow;
 
 #[async_trait]

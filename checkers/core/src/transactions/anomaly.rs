@@ -129,6 +129,7 @@ pub struct Anomaly {
 }
 
 impl Anomaly {
+    /// Creates an anomaly of a class, in a scope.
     pub fn new(class: Class, scope: Scope) -> Self {
         Anomaly { scope, class, misses_own_write: false }
     }

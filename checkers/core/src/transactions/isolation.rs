@@ -85,14 +85,23 @@ pub enum Isolation {
 /// Constraint on the data that a transaction reads, without any order of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DataModel {
+    /// The writes of two transactions are in the same order on all keys.
     ReadUncommitted,
+    /// A read sees only the last writes of committed transactions.
     ReadCommitted,
+    /// Besides, no update of a key that was read is lost.
     CursorStability,
+    /// A transaction that has seen one write of another sees the rest from then on.
     MonotonicAtomicView,
+    /// A transaction sees all writes of another, or none.
     ReadAtomic,
+    /// A transaction also sees all that those have seen whose writes it sees.
     Causal,
+    /// Besides, two transactions that write one key are not concurrent.
     ParallelSnapshot,
+    /// Besides, all snapshots are beginnings of one order.
     Snapshot,
+    /// The transactions have the effect of running one after another.
     Serializable,
 }
 
@@ -158,6 +167,7 @@ impl Isolation {
         LEVELS[self as usize].1
     }
 
+    /// Returns what the level requires of the data that a transaction reads.
     pub fn model(self) -> DataModel {
         LEVELS[self as usize].2
     }

@@ -221,6 +221,11 @@ impl<'l> Timeline<'l> {
         self.moments.len()
     }
 
+    /// Returns true if it has no event.
+    pub fn is_empty(&self) -> bool {
+        self.moments.is_empty()
+    }
+
     /// Makes an event the one at a position.
     pub(crate) fn fill(&self, position: usize, event: &mut Event) {
         match self.moments[position] {

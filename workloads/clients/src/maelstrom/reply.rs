@@ -23,7 +23,10 @@ const DEFINITE: [(i64, &str); 9] = [
     (22, PRECONDITION_FAILED),
     (30, "txn-conflict"),
 ];
+
+/// The error of a read or a compare-and-set of a key that was never written.
 pub const KEY_DOES_NOT_EXIST: &str = "key-does-not-exist";
+/// The error of a compare-and-set that has found another value.
 pub const PRECONDITION_FAILED: &str = "precondition-failed";
 
 /// The error of a reply whose `type` does not belong to its request.
