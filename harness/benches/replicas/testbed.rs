@@ -62,7 +62,7 @@ impl Testbed {
             *word = word.replace("-Xmx256m", "-Xmx2g").replace("{grudge}", grudge);
         }
 
-        let connect = system.asks();
+        let connect = system.clients().asks();
         let spec = ClusterSpec {
             system,
             nodes: shape.voters + shape.observers,

@@ -37,7 +37,7 @@ pub fn test_file(bytes: &[u8]) {
 
     for backend in [BackendKind::Processes, BackendKind::Hosts, BackendKind::Simulation] {
         if let Ok((system, _workload)) = spec.resolve(backend) {
-            let _scheduler = spec.scheduler(system.replica, system.leaders());
+            let _scheduler = spec.scheduler(system.replica, system.clients().leaders());
         }
     }
 }
@@ -57,9 +57,10 @@ pub fn system_file(bytes: &[u8]) {
         bugs: &[],
     };
 
-    let _lines = [system.command_line(&context), system.line(&system.beside, &context)];
-    let _environment = system.environment(&context);
-    let _files = system.files(&context);
+    let launch = system.launch(&context);
+    let _lines = [launch.command_line(), launch.line(&system.beside)];
+    let _environment = launch.environment();
+    let _files = launch.files();
 }
 
 /// Parses a suite, the scenario of a planted bug, and the schedule of a run.

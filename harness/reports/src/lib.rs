@@ -138,7 +138,8 @@ impl Results {
 
     /// Adds the number of leader changes, if the system has a leader that can be known.
     pub fn with_leader_changes(self, count: u64) -> Results {
-        let is_known = self.spec.system.known().is_some_and(|system| system.leaders() == LeaderDiscovery::Known);
+        let is_known =
+            self.spec.system.known().is_some_and(|system| system.clients().leaders() == LeaderDiscovery::Known);
         Results { leader_changes: is_known.then_some(count), ..self }
     }
 

@@ -76,7 +76,7 @@ pub fn print_status(text: &str) {
 /// Says which service each node of an application is, since all other lines name only nodes.
 fn services(results: &Results) -> Option<String> {
     let system = results.spec.system.known()?;
-    let roles = system.named_roles(system.fixed_size()?).into_iter().filter(|role| !role.nodes.is_empty());
+    let roles = system.roles.named(system.roles.fixed_size()?).into_iter().filter(|role| !role.nodes.is_empty());
 
     let entries: Vec<String> = roles.map(|role| format!("{}: {}", role.name, role.node_names().join(", "))).collect();
     Some(escaped(&format!("{}\n", entries.join("; "))))

@@ -28,7 +28,7 @@ pub fn turn(test: &str) -> Option<MutexGuard<'static, ()>> {
 
 /// Returns true if this system is installed, and otherwise skips the test.
 pub fn is_installed(system: &str) -> bool {
-    let installed = System::named(system).expect("the system is built in").installed();
+    let installed = System::named(system).expect("the system is built in").installation().check();
     if let Err(missing) = &installed {
         grudge_testing::skip(system, missing);
     }

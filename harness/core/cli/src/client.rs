@@ -17,7 +17,7 @@ pub(super) struct ClientArgs {
 }
 
 pub(super) fn run(args: &ClientArgs) -> Result<Exit, Failure> {
-    let binding = TestSpec::read(&args.test)?.system.description()?.client_binding();
+    let binding = TestSpec::read(&args.test)?.system.description()?.clients().binding();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

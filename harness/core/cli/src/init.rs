@@ -301,7 +301,7 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
     let hint = match results.verdict {
         Verdict::Valid => return (Exit::Valid, served + &errors),
         _ if samples.iter().any(|sample| advice::follower_entry(sample).is_some()) => "",
-        Verdict::Invalid { .. } if results.spec.nodes > 1 && system.fixed_size().is_none() => {
+        Verdict::Invalid { .. } if results.spec.nodes > 1 && system.roles.fixed_size().is_none() => {
             " Do the nodes know each other, by {peers}?"
         }
         _ if results.judgements.iter().any(|record| record.doubt.is_some_and(Doubt::is_about_speed)) => {

@@ -30,14 +30,14 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
     let systems = args.systems.iter().map(|word| released_system(word)).collect::<Result<Vec<_>, _>>()?;
 
     for system in systems {
-        system.install()?;
-        for image in system.used_images() {
+        system.installation().install()?;
+        for image in system.installation().images() {
             let root = image.unpacked().map(|image| image.root()).unwrap_or_default();
             terminal::print(&format!("{image}: {}\n", root.display()));
         }
 
-        for version in system.used_releases() {
-            for package in system.packages_of(version) {
+        for version in system.releases().used() {
+            for package in system.releases().packages_of(version) {
                 terminal::print(&format!("{}@{version}: {}\n", system.name, package.folder().display()));
             }
         }
@@ -53,11 +53,11 @@ pub(super) fn run(args: &InstallArgs) -> Result<Exit, Failure> {
 fn released_system(word: &str) -> Result<System, Failure> {
     let system = spec::open_system(word, Path::new(""))?.system()?;
     system.check_releases().map_err(|cause| system.unusable(cause))?;
-    if system.used_releases().next().is_some() || system.has_images() {
+    if system.releases().used().next().is_some() || system.has_images() {
         return Ok(system);
     }
 
-    let cause = match system.listed_releases().last() {
+    let cause = match system.releases().listed().last() {
         Some(newest) => format!("name a release, as in {word}@{newest}; `grudge list releases` has them all"),
         None => "its file has no `[[releases]]`; `grudge list systems` says how to install it".to_owned(),
     };

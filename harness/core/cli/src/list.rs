@@ -157,7 +157,7 @@ fn systems(args: &ListArgs) -> Result<Vec<System>, Failure> {
 
 /// Lists the releases of a system, if it has any.
 fn releases(system: &System) -> Option<ListItem> {
-    let listed: Vec<String> = system.listed_releases().iter().map(ToString::to_string).collect();
+    let listed: Vec<String> = system.releases().listed().iter().map(ToString::to_string).collect();
     if listed.is_empty() {
         return None;
     }
@@ -170,14 +170,14 @@ fn parameters(system: &System) -> Vec<ListItem> {
         let about = format!("{name}={value}: {} [{allowed}]", parameter.about);
         ListItem { kind: "parameter", name: system.name.clone(), about, here: None }
     };
-    system.parameters.iter().zip(system.parameter_values().into_values()).map(item).collect()
+    system.parameters.iter().zip(system.parameters().values().into_values()).map(item).collect()
 }
 
 /// Describes a system, with the commands that install it if necessary.
 fn system(system: System) -> ListItem {
-    let install: Vec<String> = match system.installed() {
+    let install: Vec<String> = match system.installation().check() {
         Err(SystemError::Missing { install, .. }) if system.release.is_some() => vec![install],
-        _ => system.missing().map(|need| need.install.clone()).collect(),
+        _ => system.installation().missing().map(|need| need.install.clone()).collect(),
     };
     let here = Installation { installed: install.is_empty(), install };
     ListItem { kind: "system", name: system.name, about: system.about, here: Some(here) }

@@ -61,7 +61,7 @@ impl TryArgs {
         system.set_parameters(&self.parameters.values())?;
 
         // The programs of a release are found once it is installed.
-        system.install()?;
+        system.installation().install()?;
         Ok(system)
     }
 
@@ -69,7 +69,8 @@ impl TryArgs {
         let system = self.system.as_deref().map(|word| self.installed_system(word)).transpose()?;
 
         let given = self.client.as_ref().map(|client| ["sh", "-c", client].map(str::to_owned).to_vec());
-        let own = system.as_ref().map(|system| system.outside_command(&system.client)).filter(|own| !own.is_empty());
+        let own =
+            system.as_ref().map(|system| system.values().outside_command(&system.client)).filter(|own| !own.is_empty());
         let command = given.or(own).ok_or_else(|| {
             Failure::BadArguments("the system has no client program to try: name one with --client".to_owned())
         })?;

@@ -20,8 +20,8 @@ struct Needs {
 
 impl Needs {
     fn of(system: &System) -> Needs {
-        let releases = system.used_releases().cloned().collect();
-        Needs { system: system.name.clone(), releases, images: system.used_images() }
+        let releases = system.releases().used().cloned().collect();
+        Needs { system: system.name.clone(), releases, images: system.installation().images() }
     }
 }
 
@@ -35,7 +35,7 @@ impl Installations {
     pub(super) fn install(&mut self, system: &System) -> Result<(), Failure> {
         let needs = Needs::of(system);
         if !self.0.contains(&needs) {
-            system.install()?;
+            system.installation().install()?;
             self.0.insert(needs);
         }
         Ok(())

@@ -31,8 +31,8 @@ impl ManualCluster<'_> {
         system.check_nodes(nodes)?;
         system.accept(bugs)?;
         system.check_credentials()?;
-        system.install()?;
-        system.installed()?;
+        system.installation().install()?;
+        system.installation().check()?;
 
         let folder = RunFolder::create(store, &format!("{}-up", system.title()), Timestamp::now())?;
         session::in_sandbox(Network::Own, |mut stop| async move {

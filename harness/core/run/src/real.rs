@@ -53,8 +53,8 @@ impl PreparedRun {
         system.check_credentials()?;
 
         if deployment.is_local() {
-            system.install()?;
-            system.installed()?;
+            system.installation().install()?;
+            system.installation().check()?;
         }
         Ok((system, workload))
     }
@@ -130,11 +130,11 @@ impl PreparedRun {
         let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out, row, report } = self;
         tracing::info!(seed = spec.seed, "running {}", spec.name());
         // On hosts the system is not installed here.
-        let version = if deployment.is_local() { system.installed_version().await } else { None };
-        system.check_version(version.as_deref())?;
+        let version = if deployment.is_local() { system.installation().version().await } else { None };
+        system.installation().check_version(version.as_deref())?;
 
         let scheduler =
-            spec.scheduler(system.replica, system.leaders()).with_overtime(spec::to_std(spec.max_overtime()));
+            spec.scheduler(system.replica, system.clients().leaders()).with_overtime(spec::to_std(spec.max_overtime()));
 
         let cluster_spec =
             session::cluster_spec(&system, spec.nodes, &spec.bugs, spec.seed, spec.preparations(), &folder);
@@ -142,7 +142,7 @@ impl PreparedRun {
         let cluster = cluster.map_err(|failure| start_advice::add(failure, &system))?;
 
         let reported = if system.release.is_some() { cluster.running_version().await } else { None };
-        system.check_version(reported.as_deref())?;
+        system.installation().check_version(reported.as_deref())?;
 
         if let Some(wanted) = &spec.first_leader {
             let backend = cluster.fault_backend();
@@ -159,7 +159,7 @@ impl PreparedRun {
         }
 
         // The built-in clients are processes, too, if faults hit clients.
-        let programs = clients.pool().filter(|_| system.has_client_program()).cloned();
+        let programs = clients.pool().filter(|_| system.clients().has_program()).cloned();
         let mut caveats =
             programs.as_ref().map(|pool| client_programs::ignored_options(&spec, pool)).unwrap_or_default();
         caveats.extend(Caveat::shared_volumes(&spec, &system));
@@ -174,7 +174,7 @@ impl PreparedRun {
             targets,
             // A client program gets the addresses of all nodes and may look for the leader, as a client of a Redis
             // sentinel does.
-            roaming: system.has_client_program() || system.protocol.is_some_and(Protocol::follows_leader),
+            roaming: system.clients().has_program() || system.protocol.is_some_and(Protocol::follows_leader),
             concurrency: spec.concurrency,
             scheduler,
             seed: spec.seed,
@@ -275,7 +275,7 @@ fn clients(
     in_containers: bool,
 ) -> Result<Clients, Failure> {
     let asks = Arc::clone(&workload.connect);
-    if !system.has_client_program() && !spec.kinds().contains(&FaultKind::Client) {
+    if !system.clients().has_program() && !spec.kinds().contains(&FaultKind::Client) {
         return Ok(Clients::Tasks(asks));
     }
 
@@ -295,8 +295,8 @@ fn clients(
 
 /// Returns the command line of a client: the system's own, or `grudge client` with this test.
 fn command(system: &System, folder: &RunFolder) -> Result<Vec<String>, Failure> {
-    if system.has_client_program() {
-        return Ok(system.outside_command(&system.client));
+    if system.clients().has_program() {
+        return Ok(system.values().outside_command(&system.client));
     }
 
     let grudge = std::env::current_exe().context("cannot find grudge's own program file")?;

@@ -34,7 +34,7 @@ pub(super) fn cluster_spec(
         bugs: bugs.to_vec(),
         seed,
         env: BTreeMap::new(),
-        connect: system.asks(),
+        connect: system.clients().asks(),
         prepare,
         patience: system.patience,
     }
@@ -98,12 +98,12 @@ pub(super) async fn start_cluster(spec: ClusterSpec) -> Result<Cluster, Failure>
 
 /// Returns one target for each node that serves clients, with the usual options.
 pub(super) fn targets(system: &System, nodes: &[Node], timeout: Duration) -> Vec<Target> {
-    let nodes = nodes.iter().filter(|node| system.serves_clients(node.id.0));
+    let nodes = nodes.iter().filter(|node| system.roles.serves_clients(node.id.0));
     let peers: Arc<[Peer]> = nodes.map(|node| Peer { node: node.name.clone(), address: node.client_address }).collect();
 
     let target = |peer: &Peer| Target {
         cluster: Arc::clone(&peers),
-        access: system.access(),
+        access: system.clients().access(),
         ..Target::new(&peer.node, peer.address, timeout)
     };
     peers.iter().map(target).collect()

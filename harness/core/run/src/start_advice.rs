@@ -20,7 +20,7 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
     // A command is run whether or not its node can be reached.
     let was_reached = was_asked && system.leader.as_ref().is_none_or(|leader| leader.command.is_empty());
 
-    if misses_file(error) && !was_reached && system.fixed_size().is_none() && !system.has_images() {
+    if misses_file(error) && !was_reached && system.roles.fixed_size().is_none() && !system.has_images() {
         advice.push(
             "A node starts in a folder of its own. Begin the paths of your files with {here}, which is the folder of \
              the system's file, or let a script change to it first."

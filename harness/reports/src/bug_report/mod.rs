@@ -100,7 +100,7 @@ pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> 
         calls,
         promise: Promise::of(record, &results.spec),
         lead_up,
-        mask: system.as_ref().map(System::public_mask).unwrap_or_default(),
+        mask: system.as_ref().map(|system| system.publication().log_mask()).unwrap_or_default(),
         system,
     };
 
@@ -232,7 +232,7 @@ impl FailedRun<'_> {
     /// Says how the failure was found.
     fn method(&self, story: &Story) -> String {
         let results = self.results;
-        let is_called = |id: &usize| self.system.as_ref().is_none_or(|system| system.serves_clients(*id as u64));
+        let is_called = |id: &usize| self.system.as_ref().is_none_or(|system| system.roles.serves_clients(*id as u64));
         let called: Vec<String> =
             (1..=results.spec.nodes.min(MAX_NODES)).filter(is_called).map(|id| format!("n{id}")).collect();
 

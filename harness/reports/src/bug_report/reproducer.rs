@@ -77,12 +77,12 @@ impl Reproducer {
         let mut here = run.to_owned();
         let mut unmasked = spec.clone();
         if let Ok(configured) = spec.configured_system() {
-            configured.hide_secrets_in(&mut spec.parameters);
+            configured.publication().hide_secrets_in(&mut spec.parameters);
         }
         if let SystemRef::Described(system) = &mut spec.system {
             here = system.own_folder().unwrap_or(here);
-            unmasked.system = SystemRef::Described(Box::new(system.relocated()));
-            **system = system.portable();
+            unmasked.system = SystemRef::Described(Box::new(system.publication().relocated()));
+            **system = system.publication().portable();
         }
 
         // The small test of a real run may be a simulated one, and the reverse.
@@ -116,7 +116,7 @@ impl Reproducer {
 
     /// Returns the files that it needs beside Grudge and the installed system.
     pub fn files(&self) -> Vec<String> {
-        self.described().map(System::own_files).into_iter().flatten().collect()
+        self.described().map(|system| system.publication().own_files()).into_iter().flatten().collect()
     }
 
     /// Adds to the tries that the run's folder has counted.
@@ -200,7 +200,7 @@ impl Reproducer {
             text += &format!(" Run it in the folder that has {}.", names(files));
         }
 
-        let secrets = Vec::from_iter(system.iter().flat_map(|system| system.secret_names()));
+        let secrets = Vec::from_iter(system.iter().flat_map(|system| system.publication().secret_names()));
         if !secrets.is_empty() {
             text += &format!(" Secrets are left out: set {} in the environment.", names(secrets));
         }

@@ -36,7 +36,11 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
     let version = environment.system.as_deref().or(environment.reported.as_deref()).or(spec.system.release());
     facts.extend(version.map(|version| format!("Version: {}", code(&shortened(version, 200)))));
     facts.extend(spec.upgrade_to.as_ref().map(|release| format!("Upgraded to: {}", code(&release.to_string()))));
-    facts.extend(system.and_then(|it| it.portable().image).map(|image| format!("Image: {}", code(&image.to_string()))));
+    facts.extend(
+        system
+            .and_then(|it| it.publication().portable().image)
+            .map(|image| format!("Image: {}", code(&image.to_string()))),
+    );
 
     facts.push(match &environment.kernel {
         _ if environment.simulated => {
@@ -46,7 +50,7 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
         None => counted(spec.nodes, "node"),
     });
 
-    for role in system.iter().flat_map(|system| system.named_roles(spec.nodes)).filter(|role| !role.nodes.is_empty()) {
+    for role in system.iter().flat_map(|system| system.roles.named(spec.nodes)).filter(|role| !role.nodes.is_empty()) {
         facts.push(format!("{} ran on {}", code(&role.name), role.node_names().join(", ")));
     }
 
@@ -75,7 +79,7 @@ fn facts(run: &FailedRun<'_>) -> Vec<String> {
 
 /// Describes the table of the built-in clients of SQL, which the requests of a counterexample do not show.
 fn sql_table(system: &System) -> Option<String> {
-    let ClientKind::Protocol(Protocol::Postgres | Protocol::MySql) = system.client_kind() else { return None };
+    let ClientKind::Protocol(Protocol::Postgres | Protocol::MySql) = system.clients().kind() else { return None };
 
     let sentence = "The table was `grudge (k bigint PRIMARY KEY, v text NOT NULL)`; each session set its isolation level \
                     when it connected";
@@ -91,7 +95,7 @@ fn start(run: &FailedRun<'_>, system: &System) -> Option<String> {
     let is_new =
         |id: &u64| (*id == 2 && differs_on_first) || (1..*id).all(|it| system.of_node(it) != system.of_node(*id));
     let shown = (1..=addresses.len() as u64).filter(is_new).take(MAX_SHOWN_NODES);
-    let scripts = shown.filter_map(|id| Some(script(id, &system.start_of(id, &addresses, &spec.bugs)?)));
+    let scripts = shown.filter_map(|id| Some(script(id, &system.publication().start_of(id, &addresses, &spec.bugs)?)));
     let scripts = scripts.collect::<Vec<_>>().join("\n\n");
     if scripts.is_empty() {
         return None;
@@ -100,7 +104,7 @@ fn start(run: &FailedRun<'_>, system: &System) -> Option<String> {
     let block = fenced("sh", &plain(&scripts));
     let block = match addresses[..] {
         // The services of an application are not alike.
-        _ if system.fixed_size().is_some() => block,
+        _ if system.roles.fixed_size().is_some() => block,
         [_, _, ..] if !scripts.contains(&addresses[0].to_string()) => {
             format!("{block}\n\nThe other nodes were started alike.")
         }

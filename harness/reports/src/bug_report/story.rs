@@ -9,7 +9,6 @@ use grudge_testbed::console::names::{capitalized, counted};
 use grudge_testbed::finding::Finding;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::store::lanes::LaneKind;
-use grudge_testbed::system::System;
 
 use super::FailedRun;
 use super::faults::ToldFault;
@@ -65,7 +64,7 @@ impl Story {
 
     fn add_faults(&mut self, run: &FailedRun<'_>) {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
-        let system = run.system.as_ref().map(System::portable);
+        let system = run.system.as_ref().map(|system| system.publication().portable());
         let suspects = ShownFaults::of(run.suspects.clone(), MAX_FAULTS);
 
         for &span in &suspects.shown {

@@ -100,7 +100,7 @@ impl TestSpec {
             usual_consistency: usual.and_then(|system| system.consistency),
             nodes: system
                 .as_ref()
-                .map(|system| (1..=self.nodes as u64).filter(|id| system.serves_clients(*id)).count()),
+                .map(|system| (1..=self.nodes as u64).filter(|id| system.roles.serves_clients(*id)).count()),
             cluster_size: Some(self.nodes),
             recovery: Some(self.time_to_recover()),
             max_loss: self.max_loss,
@@ -205,7 +205,7 @@ impl TestSpec {
     /// Warns if its built-in clients have no levels of isolation to choose from.
     pub fn warn_of_ignored_isolation(&self, system: &System, workload: &Workload) {
         if self.isolation.is_some()
-            && !system.has_client_program()
+            && !system.clients().has_program()
             && !workload.connect.honours(ClientOption::Isolation)
         {
             tracing::warn!("`isolation` does not change the requests of `{}` to `{}`", self.workload, self.system);

@@ -54,7 +54,7 @@ impl ResolvedTest<'_> {
     /// Builds its workload, if the backend supports the test. Does not check what is installed.
     pub fn workload_for(&self, backend: BackendKind) -> Result<Workload, Failure> {
         let ResolvedTest { spec, system } = self;
-        if !backend.has_local_processes() && system.used_releases().next().is_some() {
+        if !backend.has_local_processes() && system.releases().used().next().is_some() {
             let cause = format!("a release {}: name the system without one", backend.lacks_it());
             return Err(system.unusable(cause).into());
         }
@@ -75,10 +75,10 @@ impl ResolvedTest<'_> {
         system.check_nodes(spec.nodes)?;
         system.accept(&spec.bugs)?;
         self.check_faults(backend, system.replica)?;
-        self.check_leaders(system.leaders())?;
+        self.check_leaders(system.clients().leaders())?;
         system.check_compiled()?;
 
-        spec.workload_to_run(system.client_binding())
+        spec.workload_to_run(system.clients().binding())
     }
 
     /// Checks that the backend supports its faults, for replicas of that kind.
@@ -135,7 +135,7 @@ impl ResolvedTest<'_> {
     /// Checks that the system declares the roles, actions and releases that its faults need.
     fn check_declared(&self, backend: BackendKind) -> Result<(), String> {
         let ResolvedTest { spec, system } = self;
-        let roles = system.named_roles(spec.nodes);
+        let roles = system.roles.named(spec.nodes);
         let names: Vec<&str> =
             roles.iter().filter(|role| !role.nodes.is_empty()).map(|role| role.name.as_str()).collect();
 
@@ -226,7 +226,7 @@ pub(super) fn scheduler(
 
 /// Returns the script of a test, with the nodes of each role that a fault of packets names among its peers.
 fn script(spec: &TestSpec, system: Option<&System>) -> Vec<Step> {
-    let roles = system.map(|system| system.named_roles(spec.nodes)).unwrap_or_default();
+    let roles = system.map(|system| system.roles.named(spec.nodes)).unwrap_or_default();
     let nodes_of = |peer: &String| match roles.iter().find(|role| role.name == *peer && !role.nodes.is_empty()) {
         Some(role) => role.node_names(),
         None => vec![peer.clone()],

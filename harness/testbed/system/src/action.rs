@@ -4,7 +4,7 @@ use grudge_clients::http::RequestLine;
 use serde::{Deserialize, Serialize};
 
 use super::own_fault::FaultCall;
-use super::{Mistake, NodeContext, System};
+use super::{Mistake, System};
 
 /// The action that the fault `member` performs, if a system declares it.
 pub const MEMBER_ACTION: &str = "member";
@@ -138,26 +138,5 @@ impl System {
             return Err(Mistake::new(&["actions"], format!("action `{name}`: {why}")).in_entry(name));
         }
         Ok(())
-    }
-
-    /// Replaces the placeholders of one node in a call.
-    pub fn call_of(&self, call: &NodeCall, node: &NodeContext<'_>) -> NodeCall {
-        match call {
-            NodeCall::Command(line) => NodeCall::Command(self.line(line, node)),
-            NodeCall::Request(call) => NodeCall::Request(NodeRequest {
-                request: self.text(&call.request, node),
-                body: self.text(&call.body, node),
-                port: call.port,
-                expect: self.text(&call.expect, node),
-            }),
-            NodeCall::Function(_) => call.clone(),
-        }
-    }
-
-    /// Replaces the placeholders of one node in an action.
-    pub fn action_of(&self, action: &SystemAction, node: &NodeContext<'_>) -> SystemAction {
-        let mut filled = SystemAction { joining: self.line(&action.joining, node), ..action.clone() };
-        filled.calls_mut().for_each(|call| *call = self.call_of(call, node));
-        filled
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeCall, NodeContext, System};
+use super::NodeCall;
 
 /// The steps of the fault `restore`. The backup is the file `{home}/backup`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,20 +28,5 @@ pub struct BackupProcedure {
 impl BackupProcedure {
     pub(super) fn calls(&self) -> impl Iterator<Item = &NodeCall> + Clone {
         self.ready.iter().chain([&self.save]).chain(&self.restore)
-    }
-}
-
-impl System {
-    /// Returns its procedure for backups, with the placeholders of one node replaced.
-    pub fn backup_of(&self, node: &NodeContext<'_>) -> Option<BackupProcedure> {
-        let BackupProcedure { ready, save, restore, arguments } = self.backup.as_ref()?;
-        let filled = |call| self.call_of(call, node);
-
-        Some(BackupProcedure {
-            ready: ready.as_ref().map(filled),
-            save: filled(save),
-            restore: restore.as_ref().map(filled),
-            arguments: self.line(arguments, node),
-        })
     }
 }

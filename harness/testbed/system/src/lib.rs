@@ -26,15 +26,30 @@
 //!
 //! `load.rs` reads a description and refuses its mistakes, each with its line. Later code borrows the result through
 //! [`SystemRef::description`], and parses nothing again.
+//!
+//! A [`System`] has the keys of the file. What follows from them is asked of the type for that subject:
+//!
+//! | type | tells |
+//! |---|---|
+//! | [`Roles`] | which node has which role, and in which order they start |
+//! | [`Releases`] | which releases exist, and their packages |
+//! | [`Parameters`] | the value of each setting |
+//! | [`Values`] | what the placeholders become that are the same on all nodes |
+//! | [`Launch`] | how one node is started |
+//! | [`Clients`] | how workers talk to the nodes |
+//! | [`Installation`] | what has to be on this machine |
+//! | [`Publication`] | what others may see of the description |
 #![allow(missing_docs, reason = "most items are public only for the other crates of the harness")]
 
 mod action;
 mod backup;
-mod client_binding;
+mod clients;
 pub mod compose;
 mod error;
 mod fatal_lines;
 mod image;
+mod installation;
+mod launch;
 #[cfg(feature = "schema")]
 pub mod level_schema;
 mod like;
@@ -50,18 +65,18 @@ pub mod own_fault;
 mod parameter;
 mod placeholder;
 mod planner;
-mod portable;
 mod programs;
 mod promises;
+mod publication;
 mod release;
 mod release_source;
 mod role;
+mod roles;
 mod secret_mask;
 mod secrets;
 mod service;
 mod shell;
 mod source;
-mod start;
 mod system_ref;
 mod template;
 mod texts;
@@ -74,13 +89,14 @@ use std::time::Duration;
 
 pub use action::{FILL_ACTION, MEMBER_ACTION, NodeCall, NodeRequest, OTHER_IP, SystemAction};
 pub use backup::BackupProcedure;
-pub use client_binding::{ClientKind, LeaderDiscovery};
+pub use clients::{ClientKind, Clients, LeaderDiscovery};
 pub use error::SystemError;
 pub use fatal_lines::{LinePattern, is_runtime_report, shows_undefined_behaviour};
 use grudge_checkers::integrity::VersionScope;
 use grudge_checkers_core::transactions::isolation::Isolation;
 use grudge_clients::http::HttpBinding;
 use grudge_clients::{Leader, Login, SqlIsolation, Tls};
+use grudge_console::exit::Failure;
 use grudge_console::names::value_name;
 use grudge_console::text::escaped;
 use grudge_linux::net::MAX_NODES;
@@ -91,7 +107,9 @@ use grudge_packages::ImageName;
 use grudge_store::schema;
 use grudge_workloads::registry::Protocol;
 pub use image::MountedPath;
+pub use installation::Installation;
 use jiff::fmt::serde::unsigned_duration::friendly::compact;
+pub use launch::Launch;
 pub use like::Origin;
 pub use line_program::{LineError, LineProgram};
 pub use load::read;
@@ -99,12 +117,14 @@ pub use maelstrom::{LatencyDistribution, Limit, Limits, MaelstromOptions, Topolo
 pub use mistake::Mistake;
 pub use need::Need;
 pub use node_context::NodeContext;
-pub use parameter::{Parameter, ParameterValue, ParameterValues};
-pub use portable::NodeStart;
+use node_context::substitute_plain;
+pub use parameter::{Parameter, ParameterValue, ParameterValues, Parameters};
 pub use promises::{Promise, Promises};
+pub use publication::{NodeStart, Publication};
 pub use release::Release;
-pub use release_source::ReleaseSource;
-pub use role::{NamedRole, NodeRange, NodeRole};
+pub use release_source::{ReleaseSource, Releases};
+pub use role::{NodeRange, NodeRole};
+pub use roles::{NamedRole, Roles};
 pub use secret_mask::SecretMask;
 use secrets::Secrets;
 use serde::de::{Deserializer, Error as _};
@@ -113,6 +133,7 @@ pub use service::{NO_PORT, RestartPolicy, Service};
 pub use source::{SourceFile, replace_folder};
 pub use system_ref::{SystemRef, is_path};
 pub use template::SystemTemplate;
+pub use values::Values;
 pub use version::Version;
 
 pub use self::listed_names::Tolerates;
@@ -295,8 +316,9 @@ pub struct System {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupProcedure>,
     /// Nodes that differ from the others.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub roles: Vec<NodeRole>,
+    #[serde(default, skip_serializing_if = "Roles::are_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<NodeRole>"))]
+    pub roles: Roles,
     /// Further environment variables of each node: `{ KV_ID = "{id}" }`.
     ///
     /// They are added to the environment of `grudge`, or to that of the image.
@@ -382,6 +404,40 @@ pub struct System {
 }
 
 impl System {
+    pub fn releases(&self) -> Releases<'_> {
+        Releases::of(self)
+    }
+
+    pub fn parameters(&self) -> Parameters<'_> {
+        Parameters::of(self)
+    }
+
+    pub fn values(&self) -> Values<'_> {
+        Values::of(self)
+    }
+
+    /// Returns the start of a node. Its roles count only if this description [holds for it](System::of_node).
+    pub fn launch<'a>(&'a self, node: &'a NodeContext<'a>) -> Launch<'a> {
+        Launch::of(self, node)
+    }
+
+    pub fn clients(&self) -> Clients<'_> {
+        Clients::of(self)
+    }
+
+    pub fn installation(&self) -> Installation<'_> {
+        Installation::of(self)
+    }
+
+    pub fn publication(&self) -> Publication<'_> {
+        Publication::of(self)
+    }
+
+    /// Returns its name, with its release if it has one: `etcd@3.5.1`.
+    pub fn title(&self) -> String {
+        self.release.as_ref().map_or_else(|| self.name.clone(), |release| format!("{}@{release}", self.name))
+    }
+
     /// Returns true unless its file sets another time limit for its start.
     pub fn has_default_patience(&self) -> bool {
         self.patience == DEFAULT_START_TIMEOUT
@@ -457,12 +513,12 @@ impl System {
     /// Checks that its keys fit together. No command takes a description that fails this.
     pub fn check_keys(&self) -> Result<(), Mistake> {
         self.check_command()?;
-        self.check_clients()?;
+        self.clients().check()?;
         self.check_maelstrom()?;
         self.check_actions()?;
         self.check_releases()?;
         self.check_parameters()?;
-        self.check_roles()
+        self.roles.check(self.one_by_one)
     }
 
     /// Returns the mistakes that not every command or test meets, such as a default that an option replaces.
@@ -502,16 +558,51 @@ impl System {
     /// It does not.
     pub fn check_nodes(&self, nodes: usize) -> Result<(), SystemError> {
         self.voter_count().map_err(|cause| self.unusable(cause))?;
-        if let Some(size) = self.fixed_size().filter(|size| *size != nodes) {
+        if let Some(size) = self.roles.fixed_size().filter(|size| *size != nodes) {
             return Err(self.unusable(format!("its roles have {size} nodes, not {nodes}: change those in its file")));
         }
-        if nodes > 0 && !(1..=nodes as u64).any(|id| self.serves_clients(id)) {
+        if nodes > 0 && !(1..=nodes as u64).any(|id| self.roles.serves_clients(id)) {
             return Err(self.unusable(format!("none of its first {nodes} nodes serves clients: use more --nodes")));
         }
 
         match nodes <= self.nodes.most {
             true => Ok(()),
             false => Err(SystemError::Nodes { system: self.name.clone(), most: self.nodes.most, nodes }),
+        }
+    }
+
+    /// Checks that this build contains its replica and its clients.
+    ///
+    /// # Errors
+    /// A feature is off.
+    pub fn check_compiled(&self) -> Result<(), Failure> {
+        if let Some(replica) = self.replica {
+            grudge_nodes_catalog::check_compiled(replica)
+                .map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
+        }
+        if let Some(protocol) = self.protocol
+            && let Some(feature) = protocol.missing_feature()
+        {
+            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
+        }
+        Ok(())
+    }
+
+    /// Returns the number of nodes that are no observers.
+    ///
+    /// # Errors
+    /// `voters` is no such number.
+    fn voter_count(&self) -> Result<usize, Mistake> {
+        let voters = self.voters.as_deref().map(|text| self.parameters().fill(text, substitute_plain));
+        if voters.is_some() == self.each_observer.is_empty() {
+            return Err(Mistake::new(&["voters", "each-observer"], "`voters` and `each-observer` need each other"));
+        }
+
+        match voters.as_deref() {
+            None | Some("all") => Ok(usize::MAX),
+            Some(text) => (text.parse().ok().filter(|count| *count > 0)).ok_or_else(|| {
+                Mistake::new(&["voters"], format!("`voters` is {text:?}: expected a number from 1 on, or `all`"))
+            }),
         }
     }
 

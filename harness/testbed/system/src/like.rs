@@ -126,7 +126,9 @@ fn merge_parameters<'i>(system: &mut DeTable<'i>, inherited: &mut DeTable<'i>, b
     let mut declared = parameters_of(inherited).map(std::mem::take).unwrap_or_default();
 
     for (name, entry) in own.iter_mut().filter(|(_, entry)| !entry.get_ref().is_table()) {
-        base.parameter(name.get_ref()).map_err(|why| Mistake::new(&["parameters"], why).in_entry(name.get_ref()))?;
+        base.parameters()
+            .get(name.get_ref())
+            .map_err(|why| Mistake::new(&["parameters"], why).in_entry(name.get_ref()))?;
 
         if let Some(DeValue::Table(mut declaration)) = declared.remove(name).map(Spanned::into_inner) {
             declaration.insert(Spanned::new(name.span(), "value".into()), entry.clone());

@@ -15,7 +15,7 @@ use super::like::{self, Origin};
 use super::node_context::{Substitute, substitute_plain};
 use super::source::{SourceFile, absolute_folder};
 use super::texts::NodeTexts;
-use super::{Mistake, Parameter, System, SystemError, Version, compose, programs, shell};
+use super::{Mistake, NodeCounts, Parameter, System, SystemError, Version, compose, programs, shell};
 
 impl System {
     /// Returns all built-in systems.
@@ -103,7 +103,12 @@ impl System {
             self.workload = Some(planned::NAME.to_owned());
             self.workloads.clear();
         }
-        self.number_nodes()
+
+        self.roles.number_nodes()?;
+        if let Some(size) = self.roles.fixed_size() {
+            self.nodes = NodeCounts { usual: size, most: size };
+        }
+        Ok(())
     }
 
     /// Returns it in another release, if one is given.
@@ -245,7 +250,7 @@ mod tests {
     fn every_built_in_system_is_known_by_its_name() {
         for system in System::all() {
             assert_eq!(System::named(&system.name).as_ref(), Ok(&system));
-            assert_eq!(system.check_clients(), Ok(()), "{}", system.name);
+            assert_eq!(system.clients().check(), Ok(()), "{}", system.name);
         }
     }
 

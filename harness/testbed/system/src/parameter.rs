@@ -6,6 +6,7 @@ use std::fmt;
 use grudge_store::{bundled, json};
 use serde::{Deserialize, Serialize};
 
+use super::node_context::Substitute;
 use super::{Mistake, System, SystemError};
 
 /// The beginning of a parameter's placeholder.
@@ -109,21 +110,71 @@ pub(super) fn placeholder(name: &str) -> String {
     format!("{OPENING}{name}}}")
 }
 
-impl System {
-    /// Returns the value of each of its parameters.
-    #[must_use]
-    pub fn parameter_values(&self) -> ParameterValues {
-        let of_release = self.chosen_release().map(|release| &release.parameters);
-        let value = |name: &String, parameter: &Parameter| {
-            let usual = of_release.and_then(|defaults| defaults.get(name)).unwrap_or(&parameter.default);
-            parameter.value.as_ref().unwrap_or(usual).clone()
-        };
-        self.parameters.iter().map(|(name, parameter)| (name.clone(), value(name, parameter))).collect()
+/// The parameters of a system in its chosen release.
+#[derive(Clone, Copy)]
+pub struct Parameters<'a> {
+    declared: &'a BTreeMap<String, Parameter>,
+    /// The defaults that differ in that release.
+    of_release: Option<&'a ParameterValues>,
+}
+
+impl<'a> Parameters<'a> {
+    pub(super) fn of(system: &'a System) -> Parameters<'a> {
+        let of_release = system.releases().chosen_source().map(|source| &source.parameters);
+        Parameters { declared: &system.parameters, of_release }
     }
 
+    /// Returns the value of each.
+    #[must_use]
+    pub fn values(self) -> ParameterValues {
+        let mut values = ParameterValues::new();
+        for (name, parameter) in self.declared {
+            let usual = self.of_release.and_then(|defaults| defaults.get(name)).unwrap_or(&parameter.default);
+            values.insert(name.clone(), parameter.value.as_ref().unwrap_or(usual).clone());
+        }
+        values
+    }
+
+    /// Replaces their placeholders in a text.
+    pub(super) fn fill(self, text: &str, substitute: Substitute) -> String {
+        let mut text = text.to_owned();
+        for (name, value) in self.values() {
+            text = substitute(&text, &placeholder(&name), &value.0);
+        }
+        text
+    }
+
+    fn check_value(self, name: &str, value: &ParameterValue) -> Result<(), String> {
+        let parameter = self.get(name)?;
+        if value.0.contains(OPENING) {
+            return Err(format!("the value of parameter `{name}` cannot use another parameter"));
+        }
+
+        match parameter.values.is_empty() || parameter.values.contains(value) {
+            true => Ok(()),
+            false => Err(format!("parameter `{name}` cannot be `{value}`; its values are {}", parameter.allowed())),
+        }
+    }
+
+    pub(super) fn get(self, name: &str) -> Result<&'a Parameter, String> {
+        self.declared.get(name).ok_or_else(|| {
+            let known: Vec<&str> = self.declared.keys().map(String::as_str).collect();
+            let meant = bundled::did_you_mean(&bundled::similar(name, known.iter().copied()));
+            match known.is_empty() {
+                true => {
+                    format!("there is no parameter `{name}`; a table `[parameters]` in the system's file declares them")
+                }
+                false => format!("there is no parameter `{name}`{meant}; the parameters are {}", known.join(", ")),
+            }
+        })
+    }
+}
+
+/// Whether a parameter has an effect depends on all texts of the description.
+impl System {
     /// Returns those values that one of its texts uses.
     pub fn effective_parameters(&self) -> ParameterValues {
-        self.parameter_values().into_iter().filter(|(name, _)| self.check_effect(name).is_ok()).collect()
+        self.parameters().values().into_iter().filter(|(name, _)| self.check_effect(name).is_ok()).collect()
     }
 
     /// Returns the values between which a search chooses, for each parameter that has an effect and no chosen value.
@@ -147,7 +198,7 @@ impl System {
     /// It has no such parameter, does not allow the value, or would start the same with any value.
     pub fn set_parameters(&mut self, values: &ParameterValues) -> Result<(), SystemError> {
         for (name, value) in values {
-            self.check_value(name, value).map_err(|cause| self.unusable(cause))?;
+            self.parameters().check_value(name, value).map_err(|cause| self.unusable(cause))?;
 
             self.check_effect(name).map_err(|cause| self.unusable(cause))?;
             self.parameters.get_mut(name).expect("it was checked").value = Some(value.clone());
@@ -167,7 +218,7 @@ impl System {
 
             let explored = parameter.explore.iter().flatten();
             for value in [&parameter.default].into_iter().chain(&parameter.value).chain(explored) {
-                self.check_value(name, value).map_err(wrong)?;
+                self.parameters().check_value(name, value).map_err(wrong)?;
             }
             if parameter.value.is_some() {
                 self.check_effect(name).map_err(wrong)?;
@@ -178,7 +229,7 @@ impl System {
             for (name, value) in &release.parameters {
                 let wrong =
                     |why| Mistake::new(&["releases"], why).in_entry(&index).in_entry(&"parameters").in_entry(name);
-                self.check_value(name, value).map_err(wrong)?;
+                self.parameters().check_value(name, value).map_err(wrong)?;
             }
         }
 
@@ -187,7 +238,7 @@ impl System {
         let texts = self.all_texts();
         let used = texts.iter().flat_map(|text| text.split(OPENING).skip(1));
         for name in used.filter_map(|rest| Some(rest.split_once('}')?.0)).filter(|name| super::is_word(name)) {
-            self.parameter(name).map_err(|why| Mistake::anywhere(why, &placeholder(name)))?;
+            self.parameters().get(name).map_err(|why| Mistake::anywhere(why, &placeholder(name)))?;
         }
         Ok(())
     }
@@ -222,31 +273,6 @@ impl System {
             None => Ok(()),
         }
     }
-
-    fn check_value(&self, name: &str, value: &ParameterValue) -> Result<(), String> {
-        let parameter = self.parameter(name)?;
-        if value.0.contains(OPENING) {
-            return Err(format!("the value of parameter `{name}` cannot use another parameter"));
-        }
-
-        match parameter.values.is_empty() || parameter.values.contains(value) {
-            true => Ok(()),
-            false => Err(format!("parameter `{name}` cannot be `{value}`; its values are {}", parameter.allowed())),
-        }
-    }
-
-    pub(super) fn parameter(&self, name: &str) -> Result<&Parameter, String> {
-        self.parameters.get(name).ok_or_else(|| {
-            let known: Vec<&str> = self.parameters.keys().map(String::as_str).collect();
-            let meant = bundled::did_you_mean(&bundled::similar(name, known.iter().copied()));
-            match known.is_empty() {
-                true => {
-                    format!("there is no parameter `{name}`; a table `[parameters]` in the system's file declares them")
-                }
-                false => format!("there is no parameter `{name}`{meant}; the parameters are {}", known.join(", ")),
-            }
-        })
-    }
 }
 
 #[cfg(test)]
@@ -269,7 +295,7 @@ mod tests {
     #[test]
     fn a_chosen_value_replaces_the_default() {
         let system = chosen("sync", "false").expect("it is allowed");
-        assert_eq!(system.outside_command(&system.command), ["kv", "false"]);
+        assert_eq!(system.values().outside_command(&system.command), ["kv", "false"]);
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl PlannerProcess {
     pub(super) fn of(system: &System) -> PlannerProcess {
         let environment = system.secrets.variables().clone();
         PlannerProcess {
-            command: system.outside_command(&system.client),
+            command: system.values().outside_command(&system.client),
             environment,
             process: Mutex::default(),
             refusals: Refusals::default(),

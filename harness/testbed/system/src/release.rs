@@ -40,7 +40,7 @@ impl System {
 
     /// Checks that its releases have sources, and that a change of release can be proven and keeps the roles.
     pub fn check_releases(&self) -> Result<(), Mistake> {
-        self.check_release_sources()?;
+        self.releases().check_sources()?;
 
         if (self.upgrade.is_some() || self.downgrade.is_some()) && self.running_version.is_none() {
             let sentence = "`[upgrade]` and `[downgrade]` need `running-version`: a command or request by which a \

@@ -4,18 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::path::PathBuf;
 
-use anyhow::Context;
 use glob::Pattern;
-use grudge_console::exit::Failure;
-use grudge_linux::container::user::User;
-use grudge_nodes_catalog as systems;
 use grudge_packages::{ImageName, Package};
 use serde::{Deserialize, Serialize};
 
-use super::{Mistake, ParameterValues, System, SystemError, Version, programs};
-
-/// The user of a release whose own one this machine lacks, since no package has added it.
-const FALLBACK_USER: &str = "nobody";
+use super::{Mistake, ParameterValues, System, Version};
 
 /// An entry of `[[releases]]`: releases that come from the same packages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,41 +49,65 @@ impl ReleaseSource {
     }
 }
 
-impl System {
-    /// Returns its name, with its release if it has one: `etcd@3.5.1`.
-    pub fn title(&self) -> String {
-        self.release.as_ref().map_or_else(|| self.name.clone(), |release| format!("{}@{release}", self.name))
+/// The releases of a system.
+#[derive(Clone, Copy)]
+pub struct Releases<'a> {
+    sources: &'a [ReleaseSource],
+    /// The one with which nodes begin.
+    chosen: Option<&'a Version>,
+    upgrade: Option<&'a Version>,
+    downgrade: Option<&'a Version>,
+    image: Option<&'a ImageName>,
+    /// True if they choose an image, and so need no source.
+    are_tags: bool,
+}
+
+impl<'a> Releases<'a> {
+    pub(super) fn of(system: &'a System) -> Releases<'a> {
+        let mut images_of_roles = system.roles.iter().flat_map(|role| &role.image);
+
+        Releases {
+            sources: &system.releases,
+            chosen: system.release.as_ref(),
+            upgrade: system.upgrade.as_ref().and_then(|other| other.release.as_ref()),
+            downgrade: system.downgrade.as_ref().and_then(|other| other.release.as_ref()),
+            image: system.image.as_ref(),
+            are_tags: system.image.is_some() || images_of_roles.any(ImageName::needs_release),
+        }
     }
 
-    /// Returns the releases that its file lists, and those of its image, oldest first.
+    pub(super) fn chosen(self) -> Option<&'a Version> {
+        self.chosen
+    }
+
+    /// Returns the releases that the file lists, and those of its image, oldest first.
     #[must_use]
-    pub fn listed_releases(&self) -> BTreeSet<Version> {
-        let listed = self.releases.iter().flat_map(|source| source.versions.clone());
-        listed.chain(self.image.iter().flat_map(ImageName::releases)).flat_map(|text| text.parse()).collect()
+    pub fn listed(self) -> BTreeSet<Version> {
+        let listed = self.sources.iter().flat_map(|source| source.versions.clone());
+        listed.chain(self.image.into_iter().flat_map(ImageName::releases)).flat_map(|text| text.parse()).collect()
     }
 
     /// Returns the source of a release: the entry that lists it, or else the first with a pattern for it.
-    fn source_of(&self, version: &Version) -> Option<&ReleaseSource> {
-        let listed = self.releases.iter().find(|source| source.lists(version));
-        listed.or_else(|| self.releases.iter().find(|source| source.permits(version)))
+    fn source_of(self, version: &Version) -> Option<&'a ReleaseSource> {
+        let listed = self.sources.iter().find(|source| source.lists(version));
+        listed.or_else(|| self.sources.iter().find(|source| source.permits(version)))
     }
 
-    pub(super) fn chosen_release(&self) -> Option<&ReleaseSource> {
-        self.source_of(self.release.as_ref()?)
+    pub(super) fn chosen_source(self) -> Option<&'a ReleaseSource> {
+        self.source_of(self.chosen?)
     }
 
-    /// Returns the releases that its nodes may run: its own, and those of `[upgrade]` and `[downgrade]`.
-    pub fn used_releases(&self) -> impl Iterator<Item = &Version> {
-        let others = self.upgrade.iter().chain(&self.downgrade).flat_map(|other| &other.release);
-        self.release.iter().chain(others)
+    /// Returns the releases that nodes may run: the chosen one, and those of `[upgrade]` and `[downgrade]`.
+    pub fn used(self) -> impl Iterator<Item = &'a Version> {
+        [self.chosen, self.upgrade, self.downgrade].into_iter().flatten()
     }
 
-    /// Checks that it has a source for each release that it uses.
-    pub(super) fn check_release_sources(&self) -> Result<(), Mistake> {
-        for (index, source) in self.releases.iter().enumerate() {
+    /// Checks that each release that is used has a source.
+    pub(super) fn check_sources(self) -> Result<(), Mistake> {
+        for (index, source) in self.sources.iter().enumerate() {
             let wrong = |sentence: String| Mistake::new(&["releases"], sentence).in_entry(&index);
 
-            if source.versions.is_empty() || (source.from.is_empty() && !self.has_tags()) {
+            if source.versions.is_empty() || (source.from.is_empty() && !self.are_tags) {
                 let sentence = "an entry of `[[releases]]` needs at least one of `versions`, and one of `from`";
                 return Err(wrong(sentence.to_owned()));
             }
@@ -100,21 +117,20 @@ impl System {
             source.check_pins().map_err(|why| wrong(why).in_entry(&"from"))?;
         }
 
-        let lacks_source = |version: &&Version| !self.has_tags() && self.source_of(version).is_none();
-        let Some(unknown) = self.used_releases().find(lacks_source) else { return Ok(()) };
+        let lacks_source = |version: &&Version| !self.are_tags && self.source_of(version).is_none();
+        let Some(unknown) = self.used().find(lacks_source) else { return Ok(()) };
 
-        let listed: Vec<String> = self.listed_releases().iter().map(ToString::to_string).collect();
+        let listed: Vec<String> = self.listed().iter().map(ToString::to_string).collect();
         let sentence = match listed.is_empty() {
             true => format!("there is no source for release {unknown}: add `[[releases]]` to the system's file"),
             false => format!("there is no source for release {unknown}; the releases are {}", listed.join(", ")),
         };
-        let keys: &[&str] =
-            if self.release.as_ref() == Some(unknown) { &["release"] } else { &["upgrade", "downgrade"] };
+        let keys: &[&str] = if self.chosen == Some(unknown) { &["release"] } else { &["upgrade", "downgrade"] };
         Err(Mistake::new(keys, sentence).in_text(unknown.as_str()))
     }
 
     /// Returns the packages of a release.
-    pub fn packages_of(&self, version: &Version) -> Vec<Package> {
+    pub fn packages_of(self, version: &Version) -> Vec<Package> {
         let mut packages = self.source_of(version).map(|source| source.from.clone()).unwrap_or_default();
         for text in packages.iter_mut().flat_map(Package::texts_mut) {
             *text = text.replace("{release}", version.as_str());
@@ -122,14 +138,14 @@ impl System {
         packages
     }
 
-    /// Returns the folder of the first package of its release.
-    pub(super) fn release_folder(&self) -> Option<PathBuf> {
-        self.packages_of(self.release.as_ref()?).first().map(Package::folder)
+    /// Returns the folder of the first package of the chosen release.
+    pub(super) fn folder(self) -> Option<PathBuf> {
+        self.packages_of(self.chosen?).first().map(Package::folder)
     }
 
-    /// Adds the variables of its release to those of a command. The placeholders in both are left as they are.
-    pub(super) fn with_release_environment(&self, mut variables: BTreeMap<String, String>) -> BTreeMap<String, String> {
-        let Some((version, source)) = self.release.as_ref().zip(self.chosen_release()) else { return variables };
+    /// Adds the variables of the chosen release to those of a command. The placeholders in both are left as they are.
+    pub(super) fn with_environment(self, mut variables: BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let Some((version, source)) = self.chosen.zip(self.chosen_source()) else { return variables };
         variables.extend(source.environment.clone());
 
         let packages = self.packages_of(version);
@@ -147,62 +163,5 @@ impl System {
             variables.insert(name.to_owned(), all.join(":"));
         }
         variables
-    }
-
-    /// Returns the user under whom its nodes run.
-    pub fn node_user(&self) -> Option<String> {
-        let user = self.user.as_deref()?;
-        let is_of_packages = self.release.is_some() && self.image.is_none();
-        Some(if is_of_packages && !User::exists(user) { FALLBACK_USER } else { user }.to_owned())
-    }
-
-    /// Checks that the releases that it uses are in the cache.
-    pub(super) fn check_releases_installed(&self) -> Result<(), SystemError> {
-        self.check_release_sources().map_err(|cause| self.unusable(cause))?;
-        for variant in self.variants() {
-            variant.unpacked_image()?;
-        }
-
-        for version in self.used_releases() {
-            if let Some(package) = self.packages_of(version).iter().find(|package| !package.is_installed()) {
-                let system = if systems::text(&self.name).is_some() { &self.name } else { "FILE.toml" };
-                let install = format!("grudge install {system}@{version}");
-                return Err(SystemError::Missing {
-                    system: self.name.clone(),
-                    file: package.to_string().into(),
-                    install,
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Puts the releases and images that it uses into the cache, and the programs that come with it, unless they are
-    /// there. Starts no thread.
-    ///
-    /// # Errors
-    /// It has no source for one of them, or a package cannot be installed.
-    pub fn install(&self) -> Result<(), Failure> {
-        self.check_release_sources().map_err(|cause| self.unusable(cause))?;
-
-        for version in self.used_releases() {
-            for package in self.packages_of(version) {
-                package.install().with_context(|| format!("cannot install {package} for {}@{version}", self.name))?;
-            }
-        }
-
-        self.check_image_is_chosen()?;
-        self.check_images_are_built()?;
-        for image in self.used_images() {
-            image.install().with_context(|| format!("cannot install the image {image}"))?;
-        }
-
-        // Many tests need none of them, such as those that perform no action.
-        if self.all_texts().iter().any(|text| text.contains(programs::PLACEHOLDER))
-            && let Err(error) = programs::write()
-        {
-            tracing::warn!("{error:#}");
-        }
-        Ok(())
     }
 }

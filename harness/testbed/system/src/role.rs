@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use grudge_console::names::distinct;
 use grudge_linux::net::MAX_NODES;
-use grudge_nodes_core::replica::NodeId;
 use grudge_packages::ImageName;
 use serde::{Deserialize, Serialize};
 
-use super::{Mistake, MountedPath, NodeCounts, RestartPolicy, System};
+use super::{MountedPath, RestartPolicy, Roles, System};
 
 /// The keys in which some nodes differ from their system's description.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,13 +115,13 @@ pub struct NodeRole {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeRange {
-    first: u64,
-    last: u64,
+    pub(super) first: u64,
+    pub(super) last: u64,
 }
 
 impl NodeRange {
     /// Returns true for the default, since nodes are numbered from 1.
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.last == 0
     }
 }
@@ -153,56 +151,23 @@ impl From<NodeRange> for String {
 }
 
 impl System {
-    /// Gives nodes to the roles that have a `count`. Their sum is the size of the cluster.
-    pub(super) fn number_nodes(&mut self) -> Result<(), Mistake> {
-        let mut last = 0;
-        for (index, role) in self.roles.iter_mut().enumerate() {
-            let Some(count) = role.count else { continue };
-            let nodes = NodeRange { first: last + 1, last: last + u64::from(count) };
-            let wrong = |sentence: &str| Err(Mistake::new(&["roles"], sentence).in_entry(&index).in_entry(&"count"));
-
-            // A recorded test has both keys.
-            if !role.nodes.is_empty() && role.nodes != nodes {
-                return wrong("`count` and `nodes` of a role contradict each other: leave one out");
-            }
-            if count == 0 || nodes.last > MAX_NODES as u64 {
-                return wrong(&format!("each `count` must be at least 1, and their sum at most {MAX_NODES}"));
-            }
-
-            role.nodes = nodes;
-            last = nodes.last;
-        }
-
-        if let Some(size) = self.fixed_size() {
-            self.nodes = NodeCounts { usual: size, most: size };
-        }
-        Ok(())
-    }
-
-    /// Returns the only size that its cluster can have, if its roles have counts.
-    pub fn fixed_size(&self) -> Option<usize> {
-        self.roles.iter().filter_map(|role| role.count).map(usize::from).reduce(|sum, count| sum + count)
-    }
-
-    pub(super) fn roles_of(&self, id: u64) -> impl DoubleEndedIterator<Item = &NodeRole> {
-        self.roles.iter().filter(move |role| (role.nodes.first..=role.nodes.last).contains(&id))
-    }
-
     /// Returns the description as it holds for one node. Of several roles the last one wins.
     #[must_use]
     pub fn of_node(&self, id: u64) -> System {
-        System { roles: Vec::new(), ..self.of_roles(self.roles_of(id)) }
+        System { roles: Roles::default(), ..self.of_roles(self.roles.of_node(id)) }
     }
 
     /// Returns the same, but with the node's roles, for the keys that only those have.
     pub fn with_roles_of(&self, id: u64) -> System {
-        self.of_roles(self.roles_of(id))
+        self.of_roles(self.roles.of_node(id))
     }
 
     /// Returns the description as it holds for a node or job with these roles, which are the only ones that it keeps.
     pub fn of_roles<'a>(&self, roles: impl IntoIterator<Item = &'a NodeRole>) -> System {
-        let mut system = System { roles: roles.into_iter().cloned().collect(), ..self.clone() };
-        for role in system.roles.clone() {
+        let roles = Vec::from_iter(roles.into_iter().cloned());
+        let mut system = System { roles: roles.iter().cloned().collect(), ..self.clone() };
+
+        for role in roles {
             if let Some(image) = role.image {
                 system.replace_image(image);
             }
@@ -225,76 +190,10 @@ impl System {
     /// Returns one description for each set of roles that a node or job can have.
     pub(super) fn variants(&self) -> Vec<System> {
         let nodes = self.nodes.most.clamp(1, MAX_NODES) as u64;
-        let mut sets: Vec<Vec<&NodeRole>> = (1..=nodes).map(|id| self.roles_of(id).collect()).collect();
+        let mut sets: Vec<Vec<&NodeRole>> = (1..=nodes).map(|id| self.roles.of_node(id).collect()).collect();
         sets.dedup();
-        sets.extend(self.jobs().map(|job| vec![job]));
+        sets.extend(self.roles.jobs().map(|job| vec![job]));
         sets.into_iter().map(|roles| self.of_roles(roles)).collect()
-    }
-
-    /// Returns the roles that run once.
-    pub fn jobs(&self) -> impl Iterator<Item = &NodeRole> {
-        self.roles.iter().filter(|role| role.once)
-    }
-
-    /// Returns true if workers use that node.
-    #[must_use]
-    pub fn serves_clients(&self, id: u64) -> bool {
-        self.roles_of(id).rev().find_map(|role| role.clients).unwrap_or(true)
-    }
-
-    /// Returns true if its nodes differ at most in how they are started, as a founder and those that join it do.
-    #[must_use]
-    pub fn has_equal_nodes(&self) -> bool {
-        self.roles.iter().all(|role| role.name.is_none() && role.clients != Some(false))
-    }
-
-    /// Returns the roles with names in a cluster of so many nodes. Several entries may have one name.
-    pub fn named_roles(&self, nodes: usize) -> Vec<NamedRole> {
-        let names = distinct(self.roles.iter().filter_map(|role| role.name.as_deref()).collect());
-        let named = |name: &str| {
-            let is_it = |role: &&NodeRole| role.name.as_deref() == Some(name);
-            NamedRole {
-                name: name.to_owned(),
-                nodes: (0..nodes).filter(|node| self.roles_of(*node as u64 + 1).any(|role| is_it(&role))).collect(),
-                is_group: self.roles.iter().filter(is_it).any(|role| role.group),
-            }
-        };
-        names.into_iter().map(named).collect()
-    }
-
-    /// Checks its roles.
-    pub(super) fn check_roles(&self) -> Result<(), Mistake> {
-        for (index, role) in self.roles.iter().enumerate() {
-            let (key, sentence) = match &role.name {
-                _ if role.nodes.is_empty() != role.once => {
-                    ("once", "a role needs either `nodes` or `count`, or else `once = true`".to_owned())
-                }
-                None if role.once => ("once", "a role with `once = true` needs a `name`".to_owned()),
-                None if role.group => ("group", "a role with `group = true` needs a `name`".to_owned()),
-                Some(name) if !super::is_word(name) => {
-                    ("name", format!("the name of role `{name}` must consist of letters, digits, `-` and `_`"))
-                }
-                _ => continue,
-            };
-            return Err(Mistake::new(&["roles"], sentence).in_entry(&index).in_entry(&key));
-        }
-        self.check_services()
-    }
-}
-
-/// The nodes of one cluster that have a role with a name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NamedRole {
-    pub name: String,
-    /// Their indices.
-    pub nodes: Vec<usize>,
-    /// Set if they have a leader of their own.
-    pub is_group: bool,
-}
-
-impl NamedRole {
-    pub fn node_names(&self) -> Vec<String> {
-        self.nodes.iter().map(|node| NodeId(*node as u64 + 1).to_string()).collect()
     }
 }
 
@@ -307,12 +206,6 @@ mod tests {
         for text in ["1", "2-3", "2-"] {
             assert_eq!(NodeRange::try_from(text.to_owned()).map(String::from).as_deref(), Ok(text));
         }
-    }
-
-    #[test]
-    fn nodes_are_equal_unless_they_are_shards_or_another_service() {
-        let is_equal = |name| System::named(name).expect("it is built in").has_equal_nodes();
-        assert_eq!(["etcd", "postgres", "patroni", "redis-cluster"].map(is_equal), [true, true, false, false]);
     }
 
     #[test]

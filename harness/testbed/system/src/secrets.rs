@@ -6,11 +6,10 @@
 //! in the lines that are copied from their logs.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::{env, fmt, iter, mem};
 
+use grudge_clients::Leader;
 use grudge_clients::http::{Call, HttpBinding, RequestLine};
-use grudge_clients::{Access, Leader};
 
 use super::node_context::{Substitute, substitute_plain};
 use super::texts::NodeTexts;
@@ -219,33 +218,6 @@ impl System {
         self.all_texts().iter().flat_map(|text| self.secrets.variables_in(text)).collect()
     }
 
-    /// Returns the query for the leader, with its secrets.
-    pub(super) fn leader_query(&self) -> Option<Leader> {
-        let mut leader = self.leader.clone()?;
-        leader.command = self.outside_command(&leader.command);
-        leader.change_call(|call| change_texts(call, |text| self.fill_values(text, substitute_plain)));
-        Some(leader)
-    }
-
-    /// Returns the credentials and certificates of clients, with their secrets.
-    #[must_use]
-    pub fn access(&self) -> Arc<Access> {
-        let mut login = self.login.clone();
-        for text in login.iter_mut().flat_map(|login| [&mut login.user, &mut login.password]).flatten() {
-            *text = self.fill_values(text, substitute_plain);
-        }
-        Arc::new(Access { login, tls: self.tls.clone() })
-    }
-
-    /// Returns the HTTP requests for registers, with their secrets.
-    pub(super) fn http_api(&self) -> Option<HttpBinding> {
-        let mut api = self.http.clone();
-        for call in api.iter_mut().flat_map(calls) {
-            change_texts(call, |text| self.fill_values(text, substitute_plain));
-        }
-        api
-    }
-
     /// Checks that every environment variable in its texts is set, that their values fit into its requests, and that its
     /// certificates can be read.
     ///
@@ -255,7 +227,7 @@ impl System {
         self.tls.iter().try_for_each(|tls| tls.check()).map_err(|cause| self.unusable(cause))?;
 
         for line in self.requests().iter().map(|call| call.request.to_string()) {
-            if self.fill_values(&line, substitute_plain).parse::<RequestLine>().is_err() {
+            if self.values().fill(&line, substitute_plain).parse::<RequestLine>().is_err() {
                 return Err(self.unusable(format!("a value does not fit into the request `{line}`: percent-encode it")));
             }
         }
@@ -283,7 +255,7 @@ pub(super) fn change_texts(call: &mut Call, change: impl Fn(&str) -> String) {
     }
 }
 
-fn calls(api: &mut HttpBinding) -> impl Iterator<Item = &mut Call> {
+pub(super) fn calls(api: &mut HttpBinding) -> impl Iterator<Item = &mut Call> {
     [Some(&mut api.read), Some(&mut api.write), api.cas.as_mut()].into_iter().flatten()
 }
 
@@ -339,8 +311,8 @@ mod tests {
 
         let written = toml::to_string(&described).expect("a system serialises");
         assert!(!written.contains("hunter2"), "{written}");
-        assert_eq!(described.outside_command(&described.version), ["db", "-phunter2"]);
-        assert_eq!(described.leader_query().expect("it has one").command, ["role", "hunter2"]);
+        assert_eq!(described.values().outside_command(&described.version), ["db", "-phunter2"]);
+        assert_eq!(described.clients().leader_query().expect("it has one").command, ["role", "hunter2"]);
     }
 
     #[test]
@@ -355,7 +327,7 @@ mod tests {
         let written = toml::to_string(&described).expect("a system serialises");
         assert!(!written.contains("hunter2"), "{written}");
 
-        let api = described.http_api().expect("it speaks HTTP");
+        let api = described.clients().http_api().expect("it speaks HTTP");
         assert_eq!([api.read.request.to_string(), api.write.body], ["GET /{key}?p=hunter2", "hunter2 {value}"]);
     }
 
@@ -374,7 +346,7 @@ mod tests {
         }
 
         assert!(written.contains("{env:DB_PASSWORD}") && written.contains("{env:AUTHORIZATION_2}"), "{written}");
-        let api = described.http_api().expect("it speaks HTTP");
+        let api = described.clients().http_api().expect("it speaks HTTP");
         let headers = [api.read, api.write].map(|call| call.headers["Authorization"].clone());
         assert_eq!(headers, ["Bearer one", "Bearer two"]);
         assert_eq!(described.check_credentials(), Ok(()));

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{System, SystemRef};
 
+/// Programs that run the user's script. A version may follow their names.
+const INTERPRETERS: [&str; 10] = ["bash", "bb", "java", "lua", "node", "perl", "php", "python", "ruby", "sh"];
+
 /// The place of the file that describes a system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -52,6 +55,34 @@ pub(super) fn absolute_folder(folder: &Path) -> io::Result<PathBuf> {
 }
 
 impl System {
+    /// Returns the file of a program for Maelstrom: its script if an interpreter runs one, or else its binary.
+    pub fn maelstrom_program(&self) -> Option<PathBuf> {
+        self.program().filter(|_| self.is_maelstrom())
+    }
+
+    /// Returns the files and folders that show where the user keeps the project. A description may lie elsewhere than its
+    /// program, or be `like` one that does.
+    pub fn project_paths(&self) -> Vec<PathBuf> {
+        self.own_folder().into_iter().chain(self.program().filter(|program| program.is_absolute())).collect()
+    }
+
+    /// Returns the script that its command runs, or else the binary.
+    fn program(&self) -> Option<PathBuf> {
+        let (binary, arguments) = self.command.split_first()?;
+        let name = binary.rsplit('/').next()?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+
+        let script = arguments.iter().find(|argument| INTERPRETERS.contains(&name) && argument.starts_with('/'));
+        Some(PathBuf::from(script.unwrap_or(binary)))
+    }
+
+    /// Returns the folder that `{here}` has stood for. A program for Maelstrom has no file, so it is the program's.
+    pub fn own_folder(&self) -> Option<PathBuf> {
+        let file = self.source.as_ref().map(|source| source.path()).or_else(|| self.maelstrom_program())?;
+
+        // `/` is a part of every path, so it could not be replaced.
+        file.parent().filter(|folder| folder.is_absolute() && folder.parent().is_some()).map(Path::to_owned)
+    }
+
     /// Notes the file that describes it, unless it knows one.
     pub fn note_source(&mut self, file: &Path) {
         self.source = self.source.take().or_else(|| SourceFile::of(file).ok());

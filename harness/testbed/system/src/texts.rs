@@ -56,7 +56,7 @@ impl System {
             self.arguments().chain(self.texts()).chain(self.call_texts()).chain(of_peers).chain([&self.later]);
         let login = self.login.iter().flat_map(|login| [&login.user, &login.password]).flatten();
         let requests = self.requests();
-        let values = self.parameter_values().into_values().map(|value| value.0);
+        let values = self.parameters().values().into_values().map(|value| value.0);
 
         let texts = of_nodes.chain(self.outside_arguments()).chain(login).cloned();
         texts.chain(requests.iter().flat_map(secrets::texts_of)).chain(values).collect()
@@ -79,7 +79,7 @@ impl System {
         let mut tables = vec![&mut self.environment, &mut self.files];
         let mut others: Vec<&mut String> = self.bootstrap.iter_mut().chain([&mut self.later]).collect();
 
-        for role in &mut self.roles {
+        for role in self.roles.iter_mut() {
             commands.extend([&mut role.command].into_iter().chain(&mut role.beside).chain(&mut role.init));
             commands.extend(role.args.iter_mut().chain(&mut role.ready));
             others.extend(&mut role.working_folder);

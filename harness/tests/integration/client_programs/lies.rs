@@ -129,7 +129,7 @@ fn the_table_has_every_workload_of_every_program() {
 
         let shipped = ALL.iter().find(is_tested).unwrap_or_else(|| panic!("the program of {name} meets no liar"));
         let cells = cells(*shipped);
-        for workload in system.client_binding().workloads() {
+        for workload in system.clients().binding().workloads() {
             assert!(cells.iter().any(|cell| cell.workload == workload), "{name} has no row for {workload}");
         }
     }

@@ -21,13 +21,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Starts three etcd nodes, or skips the test if etcd is not installed.
 async fn etcd_cluster(dir: &Path) -> Option<Cluster> {
     let system = System::named("etcd").expect("the system is built in");
-    if let Err(missing) = system.installed() {
+    if let Err(missing) = system.installation().check() {
         grudge_testing::skip("etcd", missing);
         return None;
     }
 
     let options = Options { seed: 1, workers: 1, time: Duration::from_secs(1), ..Options::default() };
-    let workload = registry::find("register", system.client_binding(), &options).expect("etcd has registers");
+    let workload = registry::find("register", system.clients().binding(), &options).expect("etcd has registers");
     let spec = ClusterSpec {
         patience: system.patience,
         system,

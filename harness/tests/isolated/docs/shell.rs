@@ -124,7 +124,7 @@ fn missing(name: &str) -> Option<String> {
         return grudge_testing::missing_python_module(module);
     }
     if let Ok(system) = System::named(name) {
-        return system.installed().err().map(|error| error.to_string());
+        return system.installation().check().err().map(|error| error.to_string());
     }
 
     let path = std::env::var_os("PATH").unwrap_or_default();

@@ -74,7 +74,7 @@ struct Lab {
 fn spec(system: &str, nodes: usize, faults: &[FaultKind], dir: &Path) -> ClusterSpec {
     let system = System::named(system).expect("the system is built in");
     ClusterSpec {
-        connect: system.asks(),
+        connect: system.clients().asks(),
         patience: TIMEOUT,
         system,
         nodes,
@@ -332,7 +332,7 @@ async fn lost_control() {
 /// Builds a run of the register workload with a partition near its start.
 fn run(lab: &Lab, time: Duration) -> Run {
     let options = Options { seed: 1, workers: 6, rate: Some(100.0), time, ..Options::default() };
-    let workload = registry::find("register", System::named("raft").expect("built in").client_binding(), &options);
+    let workload = registry::find("register", System::named("raft").expect("built in").clients().binding(), &options);
     let workload = workload.expect("registers are known");
     let peer = |node: &grudge::cluster::Node| Peer { node: node.name.clone(), address: node.client_address };
     let cluster: Arc<[Peer]> = lab.remote.observer().nodes().iter().map(peer).collect();

@@ -179,7 +179,7 @@ impl Bisection<'_> {
             }
         }
 
-        let mut releases = self.spec.system.description()?.listed_releases();
+        let mut releases = self.spec.system.description()?.releases().listed();
         releases.retain(|release| oldest < *release && *release < newest);
         releases.extend([oldest, newest]);
         Ok(releases.into_iter().collect())

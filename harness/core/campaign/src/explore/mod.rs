@@ -330,8 +330,8 @@ impl Exploration<'_> {
 
 fn install(space: &SearchSpace) -> Result<(), Failure> {
     if space.abilities().runs_programs {
-        space.system.install()?;
-        space.system.installed()?;
+        space.system.installation().install()?;
+        space.system.installation().check()?;
     }
     Ok(())
 }

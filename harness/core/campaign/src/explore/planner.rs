@@ -168,7 +168,8 @@ impl Planner {
 
         let crashes = if has_in_tour(Mechanism::CrashPoints, without) { space.crashes_at_calls() } else { Vec::new() };
         let effects = if has_in_tour(Mechanism::Messages, without) { space.message_effects() } else { Vec::new() };
-        let has_quorums = space.system.has_equal_nodes() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
+        let has_quorums =
+            space.system.roles.are_nodes_equal() && space.fewest_nodes() >= 3 && space.fewest_nodes() % 2 == 1;
         let errors = if crashes.is_empty() { Vec::new() } else { space.errors_at_calls() };
 
         let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);

@@ -135,7 +135,7 @@ pub(super) fn rehearsals(space: &SearchSpace) -> [Drill; 2] {
 
 /// Returns true if the nodes are different services, and no replicas of one.
 fn is_application(space: &SearchSpace) -> bool {
-    space.system.fixed_size().is_some() && !space.has_leader()
+    space.system.roles.fixed_size().is_some() && !space.has_leader()
 }
 
 fn plain_test(space: &SearchSpace, nodes: usize) -> TestSpec {

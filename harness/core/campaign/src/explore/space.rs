@@ -177,7 +177,7 @@ impl SearchSpace {
             nodes: node_counts(&request, &system),
             parameters: if request.is_fixed { BTreeMap::new() } else { system.explored_parameters() },
             // A client program needs a process for each worker.
-            admits_many_workers: !system.has_client_program(),
+            admits_many_workers: !system.clients().has_program(),
             request,
             requested_rate,
             system,
@@ -212,7 +212,7 @@ impl SearchSpace {
 
         let system = &self.system;
         let promises = |level| system.promises.as_ref().is_none_or(|all| all.reads.iter().any(|it| it.implies(level)));
-        let supported = system.client_binding().workloads();
+        let supported = system.clients().binding().workloads();
         let lacking = system.lacking_extensions(self.request.file.as_deref())?;
 
         let named = self.request.faults.iter().flat_map(|set| set.choices_of(self.backend, &base.system));
@@ -233,7 +233,7 @@ impl SearchSpace {
                 _ if lacking.contains(&info.name) => undeclared.push(spec.workload),
                 false => broken.push(spec.workload),
                 true if named.iter().any(|fault| fault.disturbs(info.name, self.backend)) => unfit.push(spec.workload),
-                true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
+                true if spec.workload_over(system.clients().binding()).is_err() => unfit.push(spec.workload),
                 true => self.workloads.push(spec.workload),
             }
         }
@@ -469,7 +469,7 @@ impl SearchSpace {
     }
 
     pub(super) fn has_leader(&self) -> bool {
-        self.system.leaders() == LeaderDiscovery::Known
+        self.system.clients().leaders() == LeaderDiscovery::Known
     }
 
     fn has_followers(&self) -> bool {
@@ -525,7 +525,7 @@ impl SearchSpace {
         spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
 
         // Most nodes of an application serve no clients.
-        let served = self.system.fixed_size().and_then(|_| spec.options().nodes).unwrap_or(spec.nodes);
+        let served = self.system.roles.fixed_size().and_then(|_| spec.options().nodes).unwrap_or(spec.nodes);
         spec.concurrency = (served * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
         spec.rate = Some(self.draw_rate(&spec.workload, scale, rng));
 
@@ -564,7 +564,7 @@ impl SearchSpace {
         if LARGE_VALUES.draw(rng) && spec.workload_info().is_some() {
             spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
         }
-        if RESUMING_CLIENTS.draw(rng) && !self.system.has_client_program() {
+        if RESUMING_CLIENTS.draw(rng) && !self.system.clients().has_program() {
             spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
         }
         self.with_overrides(spec)
@@ -623,7 +623,7 @@ impl SearchSpace {
     }
 
     fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
-        spec.workload_over(self.system.client_binding()).ok()?;
+        spec.workload_over(self.system.clients().binding()).ok()?;
         Some(spec)
     }
 

@@ -105,7 +105,7 @@ pub(super) fn without_early_end(spec: &TestSpec, longest: SignedDuration) -> Vec
 
 /// Reduces the cluster to three nodes. Higher node numbers are mapped to these.
 fn fewer_nodes(spec: &TestSpec) -> Vec<TestSpec> {
-    if spec.nodes <= MIN_NODES || spec.system.known().is_some_and(|system| system.fixed_size().is_some()) {
+    if spec.nodes <= MIN_NODES || spec.system.known().is_some_and(|system| system.roles.fixed_size().is_some()) {
         return Vec::new();
     }
     let script = spec.script.iter().map(|step| within_nodes(step, MIN_NODES)).collect();

@@ -14,7 +14,7 @@ pub use crate::released::run_suite_test as run;
 
 /// Runs a test, and keeps its run in `store`. After `stop`, it ends early with a verdict on what has happened so far.
 pub fn run_in(lab: &mut Lab, test: &SuiteTest, when_missing: WhenMissing, store: &Path, stop: &Stop) -> TestOutcome {
-    match test.spec.resolved().and_then(|test| test.system().installed().map(|()| test)) {
+    match test.spec.resolved().and_then(|test| test.system().installation().check().map(|()| test)) {
         Ok(test) => lab.note_installed(test.system()),
         Err(error) if when_missing == WhenMissing::Skip => return TestOutcome::Skipped { reason: error.to_string() },
         Err(error) => return TestOutcome::Broken { reason: error.to_string() },
@@ -42,7 +42,7 @@ pub fn install_releases(tests: &[SuiteTest]) {
     let mut tried = Installations::default();
     for test in tests.iter().flat_map(|test| test.spec.resolved()) {
         if tried.note(test.system())
-            && let Err(error) = test.system().install()
+            && let Err(error) = test.system().installation().install()
         {
             tracing::warn!("{error}");
         }

@@ -35,7 +35,7 @@ impl VariantNames {
 
         let mut parameters = spec.parameters.clone();
         if let Ok(test) = spec.resolved() {
-            test.system().hide_secrets_in(&mut parameters);
+            test.system().publication().hide_secrets_in(&mut parameters);
         }
 
         let without_secrets = name(spec, &parameters);

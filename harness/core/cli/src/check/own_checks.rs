@@ -24,7 +24,7 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let results = Results::read(&run).map_err(unreadable)?;
     let history = history_file::read(&run.history()).map_err(unreadable)?;
 
-    let workload = results.spec.workload_over(results.spec.system.description()?.client_binding())?;
+    let workload = results.spec.workload_over(results.spec.system.description()?.clients().binding())?;
     let checks = workload.checks.into_iter().map(|check| check.repeating(&results.judgements));
     let mut checks = check_all(checks.collect(), &history);
     let calls = history.events.iter().filter(|event| event.kind == Kind::Invoke && event.process != Process::Nemesis);

@@ -90,8 +90,8 @@ fn prepare(spec: &TestSpec) -> Result<System, Failure> {
 
     let (system, _) = spec.resolve(BackendKind::Programs)?;
     system.check_credentials()?;
-    system.install()?;
-    system.installed()?;
+    system.installation().install()?;
+    system.installation().check()?;
     Ok(system)
 }
 

@@ -158,7 +158,8 @@ fn has_state_machines(spec: &TestSpec) -> Option<bool> {
 /// Returns the simulation that a test gets unless its user chooses: that of state machines if its system is written for
 /// it, and otherwise that of programs.
 pub fn backend_for(spec: &TestSpec) -> BackendKind {
-    let is_replica = spec.system.known().is_some_and(|system| system.replica.is_some() && !system.has_client_program());
+    let is_replica =
+        spec.system.known().is_some_and(|system| system.replica.is_some() && !system.clients().has_program());
     if is_replica || has_state_machines(spec).is_some() { BackendKind::Simulation } else { BackendKind::Programs }
 }
 

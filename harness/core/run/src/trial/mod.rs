@@ -82,7 +82,7 @@ impl ClientTrial {
     pub fn run(self, store: &Path) -> Result<TrialResult, Failure> {
         let workload = self.workload()?;
         let network = match &self.node {
-            TrialNode::Started(system) => system.installed().map(|()| Network::Own)?,
+            TrialNode::Started(system) => system.installation().check().map(|()| Network::Own)?,
             TrialNode::Running(_) => Network::Callers,
         };
         let folder = RunFolder::create(store, &format!("try-{}", self.workload), Timestamp::now())?;
@@ -96,7 +96,7 @@ impl ClientTrial {
             };
 
             // The services of an application need each other.
-            let nodes = system.fixed_size().unwrap_or(1);
+            let nodes = system.roles.fixed_size().unwrap_or(1);
             let cluster_spec = session::cluster_spec(system, nodes, &[], self.seed, BTreeSet::new(), &folder);
             let cluster = session::up(session::start_cluster(cluster_spec), &mut stop).await?;
 
@@ -124,8 +124,8 @@ impl ClientTrial {
         };
 
         // Only the system's own program can have a plan.
-        let with_program = self.system().filter(|system| system.has_client_program());
-        let asks = with_program.map_or_else(|| Arc::new(Asks::default()) as _, System::asks);
+        let with_program = self.system().filter(|system| system.clients().has_program());
+        let asks = with_program.map_or_else(|| Arc::new(Asks::default()) as _, |system| system.clients().asks());
 
         let binding = ClientBinding::External(vec![self.workload.clone()], asks);
         registry::find(&self.workload, binding, &options).map_err(|error| Failure::BadArguments(error.to_string()))

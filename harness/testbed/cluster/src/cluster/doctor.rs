@@ -257,7 +257,7 @@ pub(crate) fn memory() -> CapabilityState {
 fn systems() -> CapabilityState {
     // A test installs a release by itself.
     let all: Vec<System> = System::all().into_iter().filter(|system| system.release.is_none()).collect();
-    let missing = all.iter().filter_map(|system| match system.installed() {
+    let missing = all.iter().filter_map(|system| match system.installation().check() {
         Err(SystemError::Missing { system, file, install }) => {
             Some((format!("{system} needs {}", file.display()), format!("{system}: {install}")))
         }

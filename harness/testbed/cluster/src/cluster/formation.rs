@@ -53,7 +53,7 @@ pub(super) async fn form(
         let first = started.len();
         let batch = nodes.drain(..batch_size);
 
-        if spec.system.has_services() {
+        if spec.system.roles.has_services() {
             services::start(batch.collect(), std::mem::take(&mut jobs), net, observer, start_timeout, started).await?;
         } else {
             for process in join_all(batch.map(|node| node.start(net, observer, start_timeout))).await {

@@ -92,7 +92,12 @@ pub(crate) struct MembershipControl {
 impl MembershipControl {
     fn of(system: &System) -> Option<MembershipControl> {
         let system::Membership { peer_port, joining } = system.membership.clone()?;
-        Some(MembershipControl { calls: system.protocol?.membership()?, access: system.access(), peer_port, joining })
+        Some(MembershipControl {
+            calls: system.protocol?.membership()?,
+            access: system.clients().access(),
+            peer_port,
+            joining,
+        })
     }
 }
 
@@ -126,7 +131,7 @@ impl Cluster {
     /// It does not start; all processes were killed.
     pub async fn up(spec: ClusterSpec) -> Result<Cluster, ClusterError> {
         spec.check()?;
-        spec.system.installed()?;
+        spec.system.installation().check()?;
         if spec.nodes == 0 || spec.nodes > MAX_NODES {
             return Err(ClusterError::Size(spec.nodes));
         }
@@ -147,7 +152,7 @@ impl Cluster {
         let observer = observer_of(&starts, spec.system.replica.is_some(), &spec.connect);
         let router = Router::of(&spec.system, spec.nodes, spec.seed, &spec.dir);
         let system = Some(Arc::new(spec.system.clone()));
-        let observer = NodeObserver { system, roles: spec.system.named_roles(spec.nodes), router, ..observer };
+        let observer = NodeObserver { system, roles: spec.system.roles.named(spec.nodes), router, ..observer };
 
         let switch_seed = spec.prepare.contains(&Preparation::PacketSwitch).then_some(spec.seed);
         let net = if has_network { platform::current().network(spec.nodes, switch_seed).await? } else { None };
@@ -157,7 +162,7 @@ impl Cluster {
         let mut nodes = nodes.into_iter().collect::<Result<Vec<PlannedNode>, _>>()?;
 
         let mut jobs = Vec::new();
-        for job in spec.system.jobs() {
+        for job in spec.system.roles.jobs() {
             let start = start::of_job(&spec, job, &locations)?;
             start.make_folders()?;
             jobs.push(plan(start, &scratch, &BTreeSet::new()).await?);
@@ -366,11 +371,11 @@ fn publish_names<'a>(
     planned: impl Iterator<Item = &'a mut PlannedNode>,
 ) -> std::io::Result<()> {
     let addresses: Vec<_> = nodes.iter().map(|node| (node.name.clone(), node.address)).collect();
-    scratch.publish_names(&system.host_names(&addresses, &BTreeSet::new()))?;
+    scratch.publish_names(&system.roles.host_names(&addresses, &BTreeSet::new()))?;
 
     for PlannedNode { start: NodeStart { node, service, .. }, machine, .. } in planned {
         let name = service.host_name.as_ref().unwrap_or(&node.name);
-        let mut known = system.host_names(&addresses, &service.networks);
+        let mut known = system.roles.host_names(&addresses, &service.networks);
 
         // Several nodes may have this name, and a job is in no list. Each must find its own address under it.
         let own = (name.clone(), node.address);

@@ -173,29 +173,31 @@ fn start(
             programs.insert(age, program(&system.of_release(release), system, spec, &context)?);
         }
     }
-    let actions = system.actions.iter().map(|(name, action)| (name.clone(), system.action_of(action, &context)));
+
+    let launch = system.launch(&context);
+    let actions = system.actions.iter().map(|(name, action)| (name.clone(), launch.action(action)));
 
     // The first node founds the cluster and sets it up; all others join it.
-    let line_if = |applies: bool, command: &[String]| if applies { system.line(command, &context) } else { Vec::new() };
+    let line_if = |applies: bool, command: &[String]| if applies { launch.line(command) } else { Vec::new() };
     Ok(NodeStart {
         node: Node { name: id.to_string(), id, address: IpAddr::V4(*address), client_address },
         programs,
         actions: actions.collect(),
-        backup: system.backup_of(&context),
-        running_version: system.running_version.as_ref().map(|call| system.call_of(call, &context)),
+        backup: launch.backup(),
+        running_version: system.running_version.as_ref().map(|call| launch.call(call)),
         others: addresses.iter().copied().filter(|other| other != address).collect(),
-        login: system.access().login.clone(),
+        login: system.clients().access().login.clone(),
         tls: system.tls.clone(),
-        init: system.line(&system.init, &context),
+        init: launch.line(&system.init),
         bootstrap: line_if(id.0 == 1, &system.bootstrap),
         join: line_if(id.0 > 1, &system.join),
         setup: line_if(id.0 == 1, &system.setup),
-        user: system.node_user(),
-        service: system.service(&context)?,
+        user: launch.user(),
+        service: launch.service()?,
         project: spec.system.project_paths(),
-        logs: system.log_files(&context),
-        secret_files: system.secret_files(&context),
-        files: system.files(&context),
+        logs: launch.log_files(),
+        secret_files: launch.secret_files(),
+        files: launch.files(),
         log: folder.join(LOG),
         mask: spec.system.log_mask(),
         data,
@@ -210,33 +212,29 @@ fn program(
     spec: &ClusterSpec,
     context: &NodeContext<'_>,
 ) -> Result<Program, ClusterError> {
-    let mut env = system.environment(context);
+    let launch = system.launch(context);
+
+    let mut env = launch.environment();
     env.extend(spec.env.clone());
     for &(name, value) in platform::current().environment() {
         env.insert(name.to_owned(), value.to_owned());
     }
 
-    if let Some(user) = system.node_user().filter(|_| system.image.is_none()) {
+    if let Some(user) = launch.user().filter(|_| system.image.is_none()) {
         // The user may have no home folder, or none that it can write to.
         env.entry("HOME".to_owned()).or_insert_with(|| context.home.display().to_string());
         env.extend(["USER", "LOGNAME"].map(|name| (name.to_owned(), user.clone())));
     }
 
-    let beside = system.line(&system.beside, context);
+    let beside = launch.line(&system.beside);
     let Some(image) = system.unpacked_image()? else {
-        return Ok(Program {
-            line: system.command_line(context),
-            beside,
-            env,
-            version: system.release.clone(),
-            image: None,
-        });
+        return Ok(Program { line: launch.command_line(), beside, env, version: system.release.clone(), image: None });
     };
 
     // A tag need not be the version that the program in the image reports.
     let inherited = env.keys().cloned().chain([assertions::VARIABLE.to_owned()]).collect();
-    let line = system.line_in(&image, context)?;
-    Ok(Program { line, beside, env, version: None, image: Some(system.container_of(&image, first, inherited)) })
+    let line = launch.command_line_in(&image)?;
+    Ok(Program { line, beside, env, version: None, image: Some(launch.container(&image, first, inherited)) })
 }
 
 /// Creates a folder of the run if it is missing, and returns its canonical path.

@@ -86,7 +86,7 @@ impl RemoteCluster {
             let cause = "`one-by-one`, `join` and `setup` are not supported on hosts: run the test on this machine";
             return Err(spec.system.unusable(cause.to_owned()).into());
         }
-        if spec.system.has_services() {
+        if spec.system.roles.has_services() {
             let cause = "roles that are services are not supported on hosts: run the test on this machine";
             return Err(spec.system.unusable(cause).into());
         }
@@ -123,7 +123,7 @@ impl RemoteCluster {
         // Only built-in replicas write events. Without such files, the observer asks nodes for their roles.
         let events = if spec.system.replica.is_some() { events } else { Vec::new() };
         let mask = spec.system.log_mask();
-        let roles = spec.system.named_roles(spec.nodes);
+        let roles = spec.system.roles.named(spec.nodes);
         let system = Some(Arc::new(spec.system));
         let observer = NodeObserver {
             nodes,

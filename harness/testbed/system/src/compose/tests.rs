@@ -59,7 +59,7 @@ fn a_file_of_variables_has_quotes_and_comments() -> Result<(), String> {
 fn the_file_beside_overrides_and_resets_keys() -> Result<(), String> {
     let web = "web: { image: a, command: [x], environment: [A=1, B=2], network_mode: host, tmpfs: /a }";
     let beside = "services: { web: { command: [y], environment: { B: 3 }, network_mode: !reset null, tmpfs: [/b] } }";
-    let web = read(web, &[("compose.grudge.yaml", beside)])?.roles.remove(0);
+    let web = read(web, &[("compose.grudge.yaml", beside)])?.roles[0].clone();
 
     assert_eq!(variables_of(&web), ["A=1", "B=3"]);
     assert_eq!(web.args, Some(vec!["y".to_owned()]));
@@ -82,8 +82,8 @@ fn jobs_and_services_of_other_profiles_have_no_nodes() -> Result<(), String> {
                     web: { <<: *app, scale: 2, depends_on: { migrate: { condition: service_completed_successfully } } }";
     let system = read(services, &[])?;
 
-    assert_eq!(system.fixed_size(), Some(2));
-    assert_eq!(system.jobs().count(), 1);
+    assert_eq!(system.roles.fixed_size(), Some(2));
+    assert_eq!(system.roles.jobs().count(), 1);
     Ok(())
 }
 
@@ -141,7 +141,7 @@ fn layout_numbers_and_quotes_are_read_as_by_compose() -> Result<(), String> {
     environment: {
       A: 010, B: 1.10, C: 1.2.3, D: 12345678901234567890, E: True
     }"#;
-    let web = read(web, &[])?.roles.remove(0);
+    let web = read(web, &[])?.roles[0].clone();
 
     assert_eq!(variables_of(&web), ["A=8", "B=1.1", "C=1.2.3", "D=12345678901234567890", "E=true"]);
     assert_eq!(web.args.unwrap_or_default(), ["x#y", "ad", r"\d", ""]);
@@ -166,8 +166,9 @@ fn mounts_are_shared_if_their_parts_of_a_volume_overlap() -> Result<(), String> 
         let volumes = "volumes: { one: { name: same }, other: { name: same } }";
         let system =
             read(&format!("web: {}\n  db: {}\n{volumes}", service("one", first), service("other", second)), &[]);
-        system
-            .map(|it| Vec::from_iter(it.roles.into_iter().flat_map(|role| role.mounts).flat_map(|mount| mount.shared)))
+        system.map(|it| {
+            Vec::from_iter(it.roles.iter().flat_map(|role| &role.mounts).flat_map(|mount| mount.shared.clone()))
+        })
     };
 
     assert_eq!(names("a", "a/b")?, ["volume-0", "volume-0/b"]);

@@ -45,7 +45,7 @@ pub(super) fn has_promises(workload: &str) -> bool {
 
 /// Returns true if the reads of this workload are other ones than the system's ordinary reads.
 pub(super) fn reads_locally(system: &System, workload: &str) -> bool {
-    LOCAL_WORKLOADS.contains(&workload) && system.client_binding().workloads().contains(&LOCAL_WORKLOADS[0])
+    LOCAL_WORKLOADS.contains(&workload) && system.clients().binding().workloads().contains(&LOCAL_WORKLOADS[0])
 }
 
 /// A history that breaks a level.

@@ -20,7 +20,7 @@ fn workloads(system: &System, workload: &str) -> [&'static str; 2] {
         return ["register-local", "register-eventual"];
     }
 
-    let has_second = system.client_binding().workloads().contains(&"register-eventual");
+    let has_second = system.clients().binding().workloads().contains(&"register-eventual");
     if has_second && !reads_locally(system, "register-eventual") {
         ["register", "register-eventual"]
     } else {
@@ -96,7 +96,7 @@ mod tests {
     fn every_replica_supports_the_workloads_of_its_search() {
         for system in replicas_with_promises() {
             for workload in workloads(&system, "register") {
-                assert!(system.client_binding().workloads().contains(&workload), "{}: {workload}", system.name);
+                assert!(system.clients().binding().workloads().contains(&workload), "{}: {workload}", system.name);
             }
         }
     }

@@ -59,7 +59,8 @@ fn every_row_says_what_identifies_its_defect() {
 fn every_test_and_control_runs_a_pinned_release() {
     for test in rows().into_iter().flat_map(|row| [row.test, row.control]) {
         let system = test.configured_system().expect("it is a built-in system");
-        let packages: Vec<_> = system.used_releases().flat_map(|version| system.packages_of(version)).collect();
+        let packages: Vec<_> =
+            system.releases().used().flat_map(|version| system.releases().packages_of(version)).collect();
 
         let are_pinned = !packages.is_empty() && packages.iter().all(Package::is_pinned);
         assert!(are_pinned, "{}: run harness/pins/resolve.py", test.name());

@@ -70,7 +70,7 @@ impl Caveat {
 
     /// Creates the one for a test with faults of disks, if nodes write to places that these do not reach.
     pub(crate) fn shared_volumes(spec: &TestSpec, system: &System) -> Option<Caveat> {
-        let places = system.written_shared_mounts();
+        let places = system.roles.written_shared_mounts();
         let hits_disks =
             spec.preparations().contains(&Preparation::DiskLayer) || spec.kinds().contains(&FaultKind::Wipe);
 

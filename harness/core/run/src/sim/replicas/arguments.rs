@@ -26,7 +26,7 @@ thread_local! {
 pub(super) fn of_first_node(spec: &TestSpec, system: &System) -> Result<NodeArgs, Failure> {
     let addresses: Vec<Ipv4Addr> =
         (1..=spec.nodes).map(|id| Ipv4Addr::new(10, 0, 0, u8::try_from(id).unwrap_or(u8::MAX))).collect();
-    let mut line = system.command_line(&NodeContext {
+    let context = NodeContext {
         grudge: Path::new("grudge"),
         id: 1,
         addresses: &addresses,
@@ -35,8 +35,9 @@ pub(super) fn of_first_node(spec: &TestSpec, system: &System) -> Result<NodeArgs
         events: Path::new("events"),
         seed: spec.seed,
         bugs: &spec.bugs,
-    });
+    };
 
+    let mut line = system.launch(&context).command_line();
     let seed = take_seed(&mut line);
     let node = LAST_PARSED.with_borrow_mut(|last| match last {
         Some((known, node)) if *known == line => Ok::<_, Failure>(node.clone()),

@@ -50,7 +50,7 @@ impl<'a> ReplicaTest<'a> {
         system.accept(&spec.bugs)?;
         resolved.check_faults(BackendKind::Simulation, system.replica)?;
 
-        if system.has_client_program() {
+        if system.clients().has_program() {
             return Err(Failure::BadArguments(format!(
                 "a client program (--client, or `client` in the system's file) is not supported in simulation: {}; use \
                  `grudge test`",
@@ -66,7 +66,7 @@ impl<'a> ReplicaTest<'a> {
 
     /// Returns true if the system's file describes no requests of its own.
     pub(super) fn has_builtin_clients(&self) -> bool {
-        self.resolved.system().client_kind() != ClientKind::Http
+        self.resolved.system().clients().kind() != ClientKind::Http
     }
 
     /// Starts the replicas.
@@ -120,7 +120,7 @@ impl ReplicaVisitor for &ReplicaTest<'_> {
 
     fn http(self, launcher: Launcher) -> Self::Output {
         launcher.check(&self.node.service_config(Time::ZERO)).map_err(Failure::BadArguments)?;
-        let workload = self.spec.workload_to_run(self.resolved.system().client_binding())?;
+        let workload = self.spec.workload_to_run(self.resolved.system().clients().binding())?;
         if workload.connect.rest().is_none() {
             return Err(Failure::BadArguments(format!(
                 "the clients of `{}` cannot be simulated; use `grudge test`",

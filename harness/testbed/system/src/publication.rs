@@ -21,9 +21,6 @@ const KEPT: [(&str, &str); 4] = [
     ("{seed}", "{SEED}"),
 ];
 
-/// Programs that run the user's script. A version may follow their names.
-const INTERPRETERS: [&str; 10] = ["bash", "bb", "java", "lua", "node", "perl", "php", "python", "ruby", "sh"];
-
 /// Variables to which the folders of a release are added.
 const SEARCH_PATHS: [&str; 3] = ["NODE_PATH", "PATH", "PYTHONPATH"];
 
@@ -43,45 +40,27 @@ pub struct StartCommand {
     pub words: Vec<String>,
 }
 
-impl System {
-    /// Returns the file of a program for Maelstrom: its script if an interpreter runs one, or else its binary.
-    pub fn maelstrom_program(&self) -> Option<PathBuf> {
-        self.program().filter(|_| self.is_maelstrom())
+/// What a bug report shows of a system.
+#[derive(Clone, Copy)]
+pub struct Publication<'a> {
+    system: &'a System,
+}
+
+impl<'a> Publication<'a> {
+    pub(super) fn of(system: &'a System) -> Publication<'a> {
+        Publication { system }
     }
 
-    /// Returns the files and folders that show where the user keeps the project. A description may lie elsewhere than its
-    /// program, or be `like` one that does.
-    pub fn project_paths(&self) -> Vec<PathBuf> {
-        self.own_folder().into_iter().chain(self.program().filter(|program| program.is_absolute())).collect()
-    }
-
-    /// Returns the script that its command runs, or else the binary.
-    fn program(&self) -> Option<PathBuf> {
-        let (binary, arguments) = self.command.split_first()?;
-        let name = binary.rsplit('/').next()?.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-
-        let script = arguments.iter().find(|argument| INTERPRETERS.contains(&name) && argument.starts_with('/'));
-        Some(PathBuf::from(script.unwrap_or(binary)))
-    }
-
-    /// Returns the folder that `{here}` has stood for. A program for Maelstrom has no file, so it is the program's.
-    pub fn own_folder(&self) -> Option<PathBuf> {
-        let file = self.source.as_ref().map(|source| source.path()).or_else(|| self.maelstrom_program())?;
-
-        // `/` is a part of every path, so it could not be replaced.
-        file.parent().filter(|folder| folder.is_absolute() && folder.parent().is_some()).map(Path::to_owned)
-    }
-
-    /// Returns it with `{here}` in place of its own folder.
+    /// Returns the description with `{here}` in place of its own folder.
     pub fn relocated(&self) -> System {
         let moved_to = |place: &str| {
-            let folder = self.own_folder()?.display().to_string();
-            self.with_texts(&|text| replace_folder(text, &folder, place))
+            let folder = self.system.own_folder()?.display().to_string();
+            self.system.with_texts(&|text| replace_folder(text, &folder, place))
         };
 
         // The path of an image takes no placeholder, and begins at that folder anyway.
-        let image = moved_to(".").map_or_else(|| self.image.clone(), |moved| moved.image);
-        System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.clone()) }
+        let image = moved_to(".").map_or_else(|| self.system.image.clone(), |moved| moved.image);
+        System { source: None, image, ..moved_to("{here}").unwrap_or_else(|| self.system.clone()) }
     }
 
     /// Returns the same with variables in place of the secrets in its options.
@@ -111,36 +90,21 @@ impl System {
     }
 
     /// Returns the mask for what its nodes have said, in a text that is meant to be published.
-    pub fn public_mask(&self) -> SecretMask {
-        self.with_option_secrets(self.log_mask())
+    pub fn log_mask(&self) -> SecretMask {
+        self.with_option_secrets(self.system.log_mask())
     }
 
     /// Adds the values of options such as `--password`, which the files of a run have in the clear.
     fn with_option_secrets(&self, mut mask: SecretMask) -> SecretMask {
-        let request_lines = self.requests().into_iter().map(|call| call.request.to_string());
-        let arguments = self.arguments().chain(self.outside_arguments()).cloned().chain(request_lines);
-        let arguments: Vec<String> = arguments.map(|text| self.fill_parameters(&text, substitute_plain)).collect();
+        let request_lines = self.system.requests().into_iter().map(|call| call.request.to_string());
+        let arguments = self.system.arguments().chain(self.system.outside_arguments()).cloned().chain(request_lines);
+        let arguments: Vec<String> =
+            arguments.map(|text| self.system.parameters().fill(&text, substitute_plain)).collect();
 
         for (variable, value) in option_secrets::find(&arguments) {
             mask.add(&value, &format!("{{env:{variable}}}"));
         }
         mask
-    }
-
-    /// Returns the paths below `{here}` that its texts name.
-    pub fn own_files(&self) -> BTreeSet<String> {
-        self.names_after("{here}/", |c| c.is_whitespace() || "\"'\\:;,)".contains(c))
-    }
-
-    /// Returns the environment variables from which it takes secrets.
-    pub fn secret_names(&self) -> BTreeSet<String> {
-        self.names_after("{env:", |c| c == '}')
-    }
-
-    fn names_after(&self, opening: &str, is_end: fn(char) -> bool) -> BTreeSet<String> {
-        let description = json::compact(self).unwrap_or_default();
-        let names = description.split(opening).skip(1).filter_map(|rest| rest.split(is_end).next());
-        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
     /// Returns how a node is started in a cluster with these addresses.
@@ -158,9 +122,10 @@ impl System {
         let events = home.join("events");
         let grudge = Path::new("grudge");
         let node = NodeContext { grudge, id, addresses, home: &home, data: &data, events: &events, seed: 0, bugs };
+        let launch = system.launch(&node);
 
-        let line = |command: &[String], is_run: bool| if is_run { system.line(command, &node) } else { Vec::new() };
-        let own = [system.command_line(&node), line(system.args.as_deref().unwrap_or_default(), true)].concat();
+        let line = |command: &[String], is_run: bool| if is_run { launch.line(command) } else { Vec::new() };
+        let own = [launch.command_line(), line(system.args.as_deref().unwrap_or_default(), true)].concat();
         let commands = [
             (Some("once, before the first start"), line(&system.init, true)),
             (None, own),
@@ -173,12 +138,28 @@ impl System {
         let commands = commands
             .map(|(occasion, words)| StartCommand { occasion, words: words.into_iter().map(restore).collect() });
 
-        let environment = system.environment(&node).into_iter().filter(|(name, _)| !SEARCH_PATHS.contains(&&**name));
-        let files = system.files(&node).into_iter().map(|(path, text)| (path.display().to_string(), restore(text)));
+        let environment = launch.environment().into_iter().filter(|(name, _)| !SEARCH_PATHS.contains(&&**name));
+        let files = launch.files().into_iter().map(|(path, text)| (path.display().to_string(), restore(text)));
         Some(NodeStart {
             environment: environment.map(|(name, value)| (name, restore(value))).collect(),
             files: files.collect(),
             commands: commands.collect(),
         })
+    }
+
+    /// Returns the paths below `{here}` that its texts name.
+    pub fn own_files(&self) -> BTreeSet<String> {
+        self.names_after("{here}/", |c| c.is_whitespace() || "\"'\\:;,)".contains(c))
+    }
+
+    /// Returns the environment variables from which it takes secrets.
+    pub fn secret_names(&self) -> BTreeSet<String> {
+        self.names_after("{env:", |c| c == '}')
+    }
+
+    fn names_after(&self, opening: &str, is_end: fn(char) -> bool) -> BTreeSet<String> {
+        let description = json::compact(self.system).unwrap_or_default();
+        let names = description.split(opening).skip(1).filter_map(|rest| rest.split(is_end).next());
+        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 }

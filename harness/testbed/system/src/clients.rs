@@ -4,15 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_clients::http::HttpBinding;
 use grudge_clients::planner::Planner;
-use grudge_clients::{Access, Asks, Client, Connect, Protocol, Role, Target};
-use grudge_console::exit::Failure;
+use grudge_clients::{Access, Asks, Client, Connect, Leader, Protocol, Role, Target};
 use grudge_linux::net::MAX_NODES;
 use grudge_nodes_core::replica::NodeId;
 use grudge_workloads::client_binding::ClientBinding;
 use grudge_workloads::{planned, registry};
 
+use super::node_context::substitute_plain;
 use super::planner::PlannerProcess;
+use super::secrets::{calls, change_texts};
 use super::{Mistake, NO_PORT, System};
 
 /// The ability of a system to name its leader.
@@ -35,12 +37,22 @@ pub enum ClientKind {
     Program,
 }
 
-impl System {
-    /// Returns the way in which its clients talk.
-    pub fn client_kind(&self) -> ClientKind {
-        match self.protocol {
-            _ if !self.client.is_empty() => ClientKind::Program,
-            _ if self.http.is_some() => ClientKind::Http,
+/// The clients of a system.
+#[derive(Clone, Copy)]
+pub struct Clients<'a> {
+    system: &'a System,
+}
+
+impl<'a> Clients<'a> {
+    pub(super) fn of(system: &'a System) -> Clients<'a> {
+        Clients { system }
+    }
+
+    /// Returns the way in which they talk.
+    pub fn kind(&self) -> ClientKind {
+        match self.system.protocol {
+            _ if !self.system.client.is_empty() => ClientKind::Program,
+            _ if self.system.http.is_some() => ClientKind::Http,
             Some(protocol) => ClientKind::Protocol(protocol),
             // A file with none of the three keys is refused.
             None => ClientKind::Program,
@@ -48,48 +60,32 @@ impl System {
     }
 
     /// Returns true if a program makes the calls, in place of the clients of the harness.
-    pub fn has_client_program(&self) -> bool {
-        self.client_kind() == ClientKind::Program
+    pub fn has_program(&self) -> bool {
+        self.kind() == ClientKind::Program
     }
 
-    /// Returns the binding of its clients.
+    /// Returns their binding.
     #[must_use]
-    pub fn client_binding(&self) -> ClientBinding {
-        match self.client_kind() {
+    pub fn binding(&self) -> ClientBinding {
+        match self.kind() {
             ClientKind::Protocol(protocol) => ClientBinding::Protocol(protocol),
             ClientKind::Http => {
                 let api = self.http_api().expect("it has the table");
                 ClientBinding::Http(Arc::new(api), Asks { leader: self.leader_query() })
             }
             // A client program that lists no workloads may be given any.
-            ClientKind::Program if self.workloads.is_empty() => {
+            ClientKind::Program if self.system.workloads.is_empty() => {
                 ClientBinding::External(registry::list().iter().map(|info| info.name.to_owned()).collect(), self.asks())
             }
-            ClientKind::Program => ClientBinding::External(self.workloads.clone(), self.asks()),
+            ClientKind::Program => ClientBinding::External(self.system.workloads.clone(), self.asks()),
         }
     }
 
-    /// Checks that this build contains its replica and its clients.
-    ///
-    /// # Errors
-    /// A feature is off.
-    pub fn check_compiled(&self) -> Result<(), Failure> {
-        if let Some(replica) = self.replica {
-            grudge_nodes_catalog::check_compiled(replica)
-                .map_err(|left_out| Failure::BadArguments(left_out.to_string()))?;
-        }
-        if let Some(protocol) = self.protocol
-            && let Some(feature) = protocol.missing_feature()
-        {
-            return Err(Failure::left_out(&format!("the client for {protocol}"), feature));
-        }
-        Ok(())
-    }
-
-    /// Returns a connector that asks its nodes for their roles.
+    /// Returns a connector that asks the nodes for their roles.
     #[must_use]
     pub fn asks(&self) -> Arc<dyn Connect> {
-        let inner = match self.protocol.filter(|protocol| protocol.is_compiled() && self.leader.is_none()) {
+        let inner = match self.system.protocol.filter(|protocol| protocol.is_compiled() && self.system.leader.is_none())
+        {
             // The clients of any workload can ask for a role, so the first that fits is taken.
             Some(protocol) => registry::all()
                 .find_map(|workload| protocol.clients(workload.operations(), workload.program))
@@ -97,13 +93,13 @@ impl System {
             None => Arc::new(Asks { leader: self.leader_query() }),
         };
 
-        // A group has a leader, so its nodes are asked even if no worker uses them.
-        let is_in_group = |id: u64| self.roles_of(id).any(|role| role.group);
-        let unused = (1..=MAX_NODES as u64).filter(|id| !self.serves_clients(*id) && !is_in_group(*id));
+        // A group has a leader, so the nodes are asked even if no worker uses them.
+        let is_in_group = |id: u64| self.system.roles.of_node(id).any(|role| role.group);
+        let unused = (1..=MAX_NODES as u64).filter(|id| !self.system.roles.serves_clients(*id) && !is_in_group(*id));
         Arc::new(RoleQuery {
             inner,
             access: self.access(),
-            planner: self.has_client_program().then(|| Arc::new(PlannerProcess::of(self)) as _),
+            planner: self.has_program().then(|| Arc::new(PlannerProcess::of(self.system)) as _),
             without_clients: unused.map(|id| NodeId(id).to_string()).collect(),
         })
     }
@@ -111,22 +107,22 @@ impl System {
     /// Returns true if the leader can be queried.
     #[must_use]
     pub fn leaders(&self) -> LeaderDiscovery {
-        match (self.protocol.filter(|protocol| protocol.tells_leader()), &self.leader) {
+        match (self.system.protocol.filter(|protocol| protocol.tells_leader()), &self.system.leader) {
             (None, None) => LeaderDiscovery::Unknown,
-            _ if self.replica.is_some_and(|replica| !replica.info().has_leader) => LeaderDiscovery::Unknown,
+            _ if self.system.replica.is_some_and(|replica| !replica.info().has_leader) => LeaderDiscovery::Unknown,
             _ => LeaderDiscovery::Known,
         }
     }
 
-    /// Checks its client settings.
+    /// Checks the keys that concern them.
     ///
     /// # Errors
     /// One sentence about the first error.
-    pub(super) fn check_clients(&self) -> Result<(), Mistake> {
+    pub(super) fn check(&self) -> Result<(), Mistake> {
         let invalid = |keys: &'static [&'static str], sentence: &str| Err(Mistake::new(keys, sentence));
-        let has_program = !self.client.is_empty();
+        let has_program = !self.system.client.is_empty();
 
-        match (self.protocol, &self.http) {
+        match (self.system.protocol, &self.system.http) {
             (Some(_), Some(_)) => return invalid(&["http", "protocol"], "`protocol` and `http` cannot be combined"),
             (None, None) if !has_program => {
                 return invalid(&[], "no client: add `protocol`, an `[http]` table or `client`");
@@ -134,44 +130,75 @@ impl System {
             _ => {}
         }
 
-        if !has_program && !self.workloads.is_empty() {
+        if !has_program && !self.system.workloads.is_empty() {
             return invalid(&["workloads"], "`workloads` can only be used with `client`");
         }
-        if self.protocol.is_some_and(Protocol::tells_leader) && self.leader.is_some() {
+        if self.system.protocol.is_some_and(Protocol::tells_leader) && self.system.leader.is_some() {
             return invalid(
                 &["leader", "protocol"],
                 "`leader` can only be used without a `protocol`, which can already ask for the leader",
             );
         }
-        if !has_program && self.login.is_some() && matches!(self.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper)) {
+        if !has_program
+            && self.system.login.is_some()
+            && matches!(self.system.protocol, Some(Protocol::Etcd | Protocol::ZooKeeper))
+        {
             return invalid(
                 &["login", "protocol"],
                 "`login` is not supported with this `protocol`: use `cert` and `key` of `tls`, or a `client`",
             );
         }
-        if self.replica.is_none() && !self.settings.is_empty() {
+        if self.system.replica.is_none() && !self.system.settings.is_empty() {
             return invalid(&["settings"], "`settings` can only be used with a built-in `replica`");
         }
 
         let known: Vec<&str> =
             registry::all().map(|entry| entry.name).chain(has_program.then_some(planned::NAME)).collect();
-        if let Some(unknown) = self.workloads.iter().chain(&self.workload).find(|name| !known.contains(&name.as_str()))
+        if let Some(unknown) =
+            self.system.workloads.iter().chain(&self.system.workload).find(|name| !known.contains(&name.as_str()))
         {
             let sentence = format!("unknown workload `{unknown}`; the workloads are {}", known.join(", "));
-            let mistake = match self.workloads.iter().position(|name| name == unknown) {
+            let mistake = match self.system.workloads.iter().position(|name| name == unknown) {
                 Some(index) => Mistake::new(&["workloads"], sentence).in_entry(&index),
                 None => Mistake::new(&["workload"], sentence),
             };
             return Err(mistake);
         }
 
-        if let Some(mistake) = self.http.as_ref().and_then(|api| api.first_mistake()) {
+        if let Some(mistake) = self.system.http.as_ref().and_then(|api| api.first_mistake()) {
             return Err(Mistake::new(&["http"], mistake.sentence).in_entry(&mistake.call));
         }
-        if let Some(leader) = &self.leader {
+        if let Some(leader) = &self.system.leader {
             leader.check().map_err(|why| Mistake::new(&["leader"], why))?;
         }
         Ok(())
+    }
+
+    /// Returns the credentials and certificates of clients, with their secrets.
+    #[must_use]
+    pub fn access(&self) -> Arc<Access> {
+        let mut login = self.system.login.clone();
+        for text in login.iter_mut().flat_map(|login| [&mut login.user, &mut login.password]).flatten() {
+            *text = self.system.values().fill(text, substitute_plain);
+        }
+        Arc::new(Access { login, tls: self.system.tls.clone() })
+    }
+
+    /// Returns the query for the leader, with its secrets.
+    pub(super) fn leader_query(&self) -> Option<Leader> {
+        let mut leader = self.system.leader.clone()?;
+        leader.command = self.system.values().outside_command(&leader.command);
+        leader.change_call(|call| change_texts(call, |text| self.system.values().fill(text, substitute_plain)));
+        Some(leader)
+    }
+
+    /// Returns the HTTP requests for registers, with their secrets.
+    pub(super) fn http_api(&self) -> Option<HttpBinding> {
+        let mut api = self.system.http.clone();
+        for call in api.iter_mut().flat_map(calls) {
+            change_texts(call, |text| self.system.values().fill(text, substitute_plain));
+        }
+        api
     }
 }
 
@@ -244,8 +271,8 @@ mod tests {
 
         for (lines, leaders, workloads) in table {
             let system = system(lines).unwrap_or_else(|error| panic!("{lines}: {error}"));
-            assert_eq!(system.leaders() == LeaderDiscovery::Known, leaders, "{lines}");
-            assert_eq!(system.client_binding().workloads().len(), workloads, "{lines}");
+            assert_eq!(system.clients().leaders() == LeaderDiscovery::Known, leaders, "{lines}");
+            assert_eq!(system.clients().binding().workloads().len(), workloads, "{lines}");
         }
     }
 
