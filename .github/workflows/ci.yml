@@ -21,20 +21,36 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: sudo env "PATH=$PATH" "HOME=$HOME" make test
+      # The cache is saved by the runner's own user.
+      - if: always()
+        run: sudo chown -R "$USER" target ~/.cargo
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with:
+          name: times-of-tests
+          path: target/nextest/default/junit.xml
 
   example:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
+        with:
+          workspaces: . -> target/example
       - run: sudo env "PATH=$PATH" "HOME=$HOME" make example
+      # The cache is saved by the runner's own user.
+      - if: always()
+        run: sudo chown -R "$USER" target ~/.cargo
 
   lint:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: make lint
 
   # Two small tests of real clusters, as a user runs them.
@@ -43,6 +59,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: make build
       - run: sudo target/release/grudge suite harness/suites/small.toml --summary "$GITHUB_STEP_SUMMARY"
 

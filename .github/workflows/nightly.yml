@@ -28,7 +28,11 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: sudo env "PATH=$PATH" "HOME=$HOME" make test-long
+      # The cache is saved by the runner's own user.
+      - if: always()
+        run: sudo chown -R "$USER" target ~/.cargo
 
   build:
     runs-on: ubuntu-24.04
