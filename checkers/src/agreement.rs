@@ -79,12 +79,19 @@ impl Readings<'_> {
         let taken = Vec::from_iter(settled.iter().chain(open.iter().map(|doubt| &doubt.taken)).cloned());
 
         for (at, doubt) in open.iter().enumerate() {
+            if doubt.can_only_acquit && *expected == Verdict::Valid {
+                continue;
+            }
+
             for other in &doubt.others {
                 let mut choices = taken[..settled.len() + at].to_vec();
                 choices.push(other.clone());
 
                 // A reading by which the files are no history is not plausible.
                 let Some(judged) = self.judge(&choices) else { continue };
+                if doubt.can_only_acquit && judged.judgement.verdict != Verdict::Valid {
+                    continue;
+                }
                 if judged.judgement.verdict.name() != expected.name() {
                     return Some(Dissent { taken, choices, verdict: judged.judgement.verdict });
                 }

@@ -252,17 +252,19 @@ impl Source {
         match self {
             Source::Listed(info) => {
                 let connect = clients(info, binding);
-                let setup = Setup { options, clients: &*connect, reads, is_ephemeral };
-                let Behaviour { main, liveness, checks } = (info.build)(&setup);
-
                 let of_clients = connect.reads().iter().copied().map(Declaration::reads);
                 let declarations = declared_by(name).chain(of_clients).collect();
+
+                let setup = Setup { options, clients: &*connect, declarations: &declarations, reads, is_ephemeral };
+                let Behaviour { main, liveness, checks } = (info.build)(&setup);
                 let program = info.program;
                 Ok(Workload { name, connect, program, planner: None, declarations, main, overtime, liveness, checks })
             }
 
             Source::Planned { asks, planner } => {
-                let setup = Setup { options, clients: &**asks, reads, is_ephemeral };
+                // The plan has its own declarations.
+ let declarations = &Declarations::default();
+let setup = Setup { options, clients: &**asks, declarations, reads, is_ephemeral };
                 let planned = planned::build(Arc::clone(planner), &setup).map_err(Unsupported::Plan)?;
                 let Behaviour { main, liveness, checks } = planned.behaviour;
 

@@ -199,6 +199,8 @@ pub struct Setup<'a> {
     /// The choices of the test.
     pub options: &'a Options,
     pub(crate) clients: &'a dyn Connect,
+    /// What the operations of the workload do.
+    pub(crate) declarations: &'a Declarations,
     /// The consistency of reads, as far as the system's description says it.
     pub(crate) reads: Reads,
     /// Set if the system holds soft state, and does not promise to keep writes.

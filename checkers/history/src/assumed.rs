@@ -18,6 +18,8 @@ pub struct Assumed {
 pub struct Doubt {
     pub taken: Choice,
     pub others: Vec<Choice>,
+    /// True if the others are plausible only where they make a history valid that is not as it was taken.
+    pub can_only_acquit: bool,
 }
 
 /// One answer to a question about a history. It is shown as the option of `grudge check` that gives it.
@@ -59,7 +61,13 @@ impl Assumed {
     pub fn in_doubt(statement: &str, taken: Choice, others: Vec<Choice>) -> Assumed {
         let options = Vec::from_iter(others.iter().map(Choice::to_string)).join("` or `");
         let statement = format!("{statement} (confirm it with `{taken}`, or use `{options}`)");
-        Assumed { statement, doubt: Some(Doubt { taken, others }) }
+        Assumed { statement, doubt: Some(Doubt { taken, others, can_only_acquit: false }) }
+    }
+
+    /// Describes a reading that only a valid history confirms. A violation needs the agreement of the other.
+    pub(crate) fn until_accused(statement: &str, taken: Choice, other: Choice) -> Assumed {
+        let assumed = Assumed::unless(statement, &other);
+        Assumed { doubt: Some(Doubt { taken, others: vec![other], can_only_acquit: true }), ..assumed }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use grudge_checkers_core::profile::OrderUse;
 use grudge_checkers_core::verdict::Verdict;
-use grudge_checkers_history::Event;
+use grudge_checkers_history::{Action, Event};
 use grudge_checkers_history::log::{OperationLog, Timeline};
 use grudge_checkers_history::order::{HappenedBefore, NEVER, OpId};
 use grudge_checkers_linearizability::graph::Bounds;
@@ -94,6 +94,37 @@ pub(super) fn despite_order_of_calls(
 
         // Another counterexample raises the same question about its own last operation.
         if !early.insert(last) {
+            return Some(outcome);
+        }
+    }
+    None
+}
+
+/// Returns a violation that the reads of one clock show. The reads of the others are left out, since a doubtful loss
+/// that they show would hide it. They only count against it, if they may have shown the element later.
+pub(super) fn by_reads_of_one_clock(trial: &Trial<'_>, order: &HappenedBefore, bounds: Bounds) -> Option<Outcome> {
+    let log = trial.log;
+    let is_read = |op: &OpId| Action::of(&trial.events(*op)[0].f) == Some(Action::Find);
+    let reads = FxHashSet::from_iter(log.ops().filter(is_read));
+    let mut tried: Vec<OpId> = Vec::new();
+
+    for read in log.ops().filter(|op| reads.contains(op)) {
+        if bounds.is_over() {
+            return None;
+        }
+        if tried.iter().any(|other| order.has_one_clock([read, *other])) {
+            continue;
+        }
+        tried.push(read);
+
+        let ops = log.ops().filter(|op| !reads.contains(op) || order.has_one_clock([read, *op]));
+        let times = |op: OpId| {
+            let skew = order.skew_between(read, op);
+            [log.op(op).start.saturating_sub(skew), log.op(op).end.saturating_add(skew)]
+        };
+
+        let outcome = trial.on_timeline(&Timeline::widened(log, ops, times), bounds);
+        if outcome.is_invalid() && !is_order_of_calls_open(trial, order, &outcome.evidence.shown) {
             return Some(outcome);
         }
     }

@@ -107,7 +107,10 @@ impl<'a> Inquiry<'a> {
             return Some(outcome);
         }
 
-        let certain = certainty::despite_order_of_calls(&self.trial, self.order, &outcome.evidence.shown, bounds);
+        let mut certain = certainty::despite_order_of_calls(&self.trial, self.order, &outcome.evidence.shown, bounds);
+        if certain.is_none() {
+            certain = certainty::by_reads_of_one_clock(&self.trial, self.order, bounds);
+        }
         if certain.is_none() {
             self.withdraw(outcome);
         }

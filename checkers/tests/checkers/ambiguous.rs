@@ -71,6 +71,19 @@ fn the_only_answer_of_a_read_may_look_like_a_status() {
 }
 
 #[test]
+fn a_cell_that_all_reads_have_and_nobody_has_written_may_mean_that_they_found_nothing() {
+    for missing in ["read,,404", "read,,miss"] {
+        assert_says("f,value,result", &[missing, missing, "write,a,"], "unknown", "valid with `--without result`");
+        assert_says("f,value,result", &["write,a,", missing], "invalid", "");
+    }
+
+    for (total, verdict) in [("read,,5", "valid"), ("read,,4", "invalid")] {
+        let said = said("f,value,result", &["add,2,", "add,3,", total], Some("counter"), json!({}));
+        assert!(said.starts_with(verdict), "{said}");
+    }
+}
+
+#[test]
 fn a_number_is_not_taken_for_a_status_by_its_size_alone() {
     for rows in [
         &["write,1,", "read,1,300"][..],

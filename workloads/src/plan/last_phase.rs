@@ -48,7 +48,7 @@ impl LastPhase {
             let has_faults = history.events().iter().any(|event| event.process == Process::Nemesis);
 
             let reason = if is_set(&facts.was_cut_short) {
-                "the workload's last operations did not fit into their time: shorten them, or raise --recovery"
+                "the operations after the faults did not fit into their time: shorten them, or raise --recovery"
             } else if has_faults && is_set(&facts.has_begun) && !is_set(&facts.has_operations) {
                 "the workload had no operation after the faults, so nothing shows that the system has recovered: give \
                  its plan a last phase with some (`last` in Python, `finally` in Rust)"

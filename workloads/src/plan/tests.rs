@@ -7,7 +7,7 @@ use super::*;
 use crate::check::check_all;
 use crate::generator::simulate::simulate;
 use crate::generator::{Generator, Next, Worker};
-use crate::operation::{Invocation, Outcome};
+use crate::operation::{Declaration, Declarations, Invocation, Outcome};
 use crate::workload::Options;
 
 const WORKERS: usize = 4;
@@ -138,11 +138,11 @@ fn doubt_about_writes(main: &Gen, answered_again: u32) -> Option<String> {
         (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
     };
 
-    let main = Shared::new(main.start(&mut scope(1)));
+    let main = Shared::new(main.start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, &mut system);
 
     let patience = Patience::new(Duration::from_secs(10));
-    let mut last = UntilServed::new(main, patience.clone(), None);
+    let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
     let history = simulate(&mut last, WORKERS, &mut system);
     check_all(vec![patience.check()], &history).first().and_then(|check| check.verdict.reason().map(str::to_owned))
 }
@@ -155,12 +155,12 @@ fn without_a_last_phase_writes_that_hang_beside_reads_are_a_doubt() {
 
 #[test]
 fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_out_yet() {
-    let main = Shared::new(Gen::mix([repeat("read"), repeat("write")]).start(&mut scope(1)));
+    let main = Shared::new(Gen::mix([repeat("read"), repeat("write")]).start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
     for broken in (0..WORKERS).map(Worker) {
         let patience = Patience::new(Duration::from_secs(10));
-        let mut last = UntilServed::new(main.clone(), patience.clone(), None);
+        let mut last = UntilServed::new(main.clone(), patience.clone(), Declarations::default());
         let history = simulate(&mut last, WORKERS, |_, worker, operation| {
             let hangs = worker == broken && operation.f == "write";
             (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
@@ -171,10 +171,10 @@ fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_ou
 
 #[test]
 fn without_a_last_phase_a_worker_that_is_served_does_not_wait_for_an_operation_that_is_refused() {
-    let main = Shared::new(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)));
+    let main = Shared::new(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
-    let mut last = UntilServed::new(main, Patience::new(Duration::from_secs(100)), None);
+    let mut last = UntilServed::new(main, Patience::new(Duration::from_secs(100)), Declarations::default());
     let history = simulate(&mut last, WORKERS, |_, _, operation| {
         (Duration::from_millis(50), if operation.f == "buy" { Outcome::fail("sold-out") } else { Outcome::ok(0, None) })
     });
@@ -197,11 +197,11 @@ impl Generator<Invocation> for EndingWith {
 
 /// Returns the doubt about one worker whose first `get` succeeds in the main phase. Each later one has that outcome.
 fn doubt_about_gets(main: EndingWith, outcome: &Outcome) -> String {
-    let main = Shared::new(main.boxed());
+    let main = Shared::new(main.boxed(), Some(Refusals::default()));
     simulate(&mut main.clone().limit(1), 1, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
     let patience = Patience::new(Duration::from_secs(10));
-    let mut last = UntilServed::new(main, patience.clone(), Some(Refusals::default()));
+    let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
     let history = simulate(&mut last, 1, |_, _, operation| {
         (Duration::from_millis(50), if operation.f == "get" { outcome.clone() } else { Outcome::ok(0, None) })
     });
@@ -226,13 +226,40 @@ fn without_a_last_phase_a_timeout_before_the_first_success_is_not_forgotten() {
 }
 
 #[test]
+fn without_a_last_phase_a_worker_that_has_ended_at_a_timeout_during_the_faults_is_a_doubt() {
+    for (outcome, doubts) in [(Outcome::info("timeout"), 1), (Outcome::fail("sold-out"), 0)] {
+        let main = Shared::new(EndingWith { operations: ["put"].iter(), end: || Next::Done }.boxed(), None);
+        simulate(&mut main.clone(), 1, |_, _, _| (Duration::from_millis(50), outcome.clone()));
+
+        let patience = Patience::new(Duration::from_secs(10));
+        let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
+        let history = simulate(&mut last, 1, |_, _, _| unreachable!("the plan has no more operations"));
+        assert_eq!(check_all(vec![patience.check()], &history).len(), doubts, "{outcome:?}");
+    }
+}
+
+#[test]
+fn without_a_last_phase_local_operations_alone_show_no_recovery() {
+    for (work, doubts) in [(repeat("cached"), 1), (Gen::mix([repeat("cached"), repeat("put")]), 0)] {
+        let main = Shared::new(work.start(&mut scope(1)), None);
+        let answer = |_, _, _: &Invocation| (Duration::from_millis(50), Outcome::ok(0, None));
+        simulate(&mut main.clone().limit(100), WORKERS, answer);
+
+        let patience = Patience::new(Duration::from_secs(10));
+        let declarations = Declarations::from_iter([Declaration::reads("cached").local()]);
+        let history = simulate(&mut UntilServed::new(main, patience.clone(), declarations), WORKERS, answer);
+        assert_eq!(check_all(vec![patience.check()], &history).len(), doubts);
+    }
+}
+
+#[test]
 fn without_a_last_phase_a_worker_that_is_always_refused_still_tries_the_last_reads() {
     let refusals = Refusals::default();
     let patience = Patience::new(Duration::from_secs(10));
     let mut scope = scope(1);
 
-    let served =
-        UntilServed::new(Shared::new(repeat("buy").start(&mut scope)), patience.clone(), Some(refusals.clone()));
+    let main = Shared::new(repeat("buy").start(&mut scope), Some(refusals.clone()));
+    let served = UntilServed::new(main, patience.clone(), Declarations::default());
     let with_reads = WithLastReads::new(served.boxed(), scope.run, Options::default().shared_reads());
     let mut last = UntilRefused::new(with_reads.boxed(), patience, refusals.clone());
 

@@ -74,7 +74,7 @@ pub(crate) fn build(planner: Arc<dyn Planner>, setup: &Setup<'_>) -> Result<Plan
         plan = plan.check(check.build(number, &session)?);
     }
 
-    let mut behaviour = plan.build_with(setup, Some(refusals));
+    let mut behaviour = plan.build_with(&Setup { declarations: &declarations, ..*setup }, Some(refusals));
     let of_scripts = Arc::clone(&session);
     behaviour.checks.insert(0, Check::optional("workload", move |_| session.failure.get().map(Diagnosis::unknown)));
     behaviour.checks.push(Check::optional(FailedAssertion::CHECK, move |_| {

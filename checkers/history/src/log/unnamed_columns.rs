@@ -24,6 +24,8 @@ const SUCCESSES: [&str; 10] =
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum AnswerColumn {
     Result,
+    /// `result`, unless its only cell is the status of reads that have found nothing.
+    ResultOrStatus,
     Value,
     Either,
 }
@@ -84,6 +86,7 @@ impl OperationLog {
         let statement = format!("`{column}` has the answers");
         self.assumed.extend(match answers {
             AnswerColumn::Result => has_values.then(|| Assumed::unless(&statement, without)),
+            AnswerColumn::ResultOrStatus => Some(Assumed::until_accused(&statement, mapped, without)),
             AnswerColumn::Either => Some(Assumed::in_doubt(&statement, mapped, vec![without])),
             AnswerColumn::Value => Some(Assumed::unless(&format!("`{column}` does not have the answers"), mapped)),
         });
@@ -134,6 +137,7 @@ impl OperationLog {
         let mut all_results = Cells::default();
 
         let mut reads_have_codes = true;
+        let mut updates_have_codes = false;
         let mut has_two_numbers = false;
         let mut has_conflict = false;
         let mut has_like_types = false;
@@ -154,6 +158,7 @@ impl OperationLog {
                 has_conflict |= !is_call_of(&row.value, &row.result);
                 has_like_types |= row.result.is_null() || discriminant(&row.value) == discriminant(&row.result);
             } else if row.action.is_some_and(Action::takes_data) {
+                updates_have_codes |= is_http_code(&row.result);
                 is_remark_on_writes |= !row.result.is_null() && !is_status(&row.result) && row.result != row.value;
             }
         }
@@ -173,11 +178,14 @@ impl OperationLog {
         }
 
         // An update may write 200 by chance, so finding that number does not prove that the codes are answers.
-        if reads_have_codes && (has_only_statuses || has_two_numbers) {
+        if reads_have_codes && ((has_only_statuses && updates_have_codes) || has_two_numbers) {
             return AnswerColumn::Either;
         }
         if !has_conflict {
-            return AnswerColumn::Result;
+            // If all reads have the same word or code and nobody has written it, nothing shows that it is data.
+            let is_word_or_code = results.first.as_ref().is_some_and(|cell| cell.is_string() || is_http_code(cell));
+            let may_be_status = values.are_empty() && is_word_or_code && !results.varies && !results.has_written;
+            return if may_be_status { AnswerColumn::ResultOrStatus } else { AnswerColumn::Result };
         }
 
         // A cell that never changes beside one that does is a placeholder, such as 0 in a column of numbers.

@@ -50,6 +50,13 @@ fn a_loss_that_one_clock_shows_stands_under_any_skew() {
 }
 
 #[test]
+fn a_doubtful_loss_does_not_hide_one_that_a_single_clock_shows() {
+    let doubtful = "a,ok,add,1,59,60\nb,ok,read,[1],46,47\na,ok,read,[],172,173\n";
+    let certain = "c,ok,add,4,133,136\nc,ok,read,\"[1,4]\",166,169\nc,ok,read,[1],173,181\n";
+    assert_says(&of_rows(&format!("{doubtful}{certain}"), Some("set-full"), 50), "invalid", "lost: 4");
+}
+
+#[test]
 fn a_cycle_may_pass_through_the_order_of_two_clocks() {
     let row = |client: &str, step: Value, start: u64| {
         format!("{client},ok,txn,{},{start},{}\n", quoted(&json!([step])), start + 1)

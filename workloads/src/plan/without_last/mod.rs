@@ -6,6 +6,8 @@
 mod refusals;
 mod served;
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -25,6 +27,14 @@ pub(super) struct Patience {
     limit: Duration,
     began: Arc<OnceLock<Duration>>,
     open_question: Arc<OnceLock<OpenQuestion>>,
+    successes: Arc<Successes>,
+}
+
+/// The kinds of operations that have succeeded after the faults.
+#[derive(Default)]
+struct Successes {
+    has_local: AtomicBool,
+    has_remote: AtomicBool,
 }
 
 /// The reason why a worker has not seen its node recover.
@@ -35,17 +45,35 @@ enum OpenQuestion {
     Unanswered { operation: String },
     /// None of its calls has succeeded, and the plan has no more for it.
     OutOfOperations,
+    /// Its last call, of this operation, got no answer before the faults ended, and the plan has no more for it.
+    NotRepeated { operation: String },
+    /// All that has succeeded, for any worker, needs no node.
+    OnlyLocal,
 }
 
 impl Patience {
     pub(super) fn new(recovery: Duration) -> Patience {
-        Patience { limit: recovery.mul_f64(USED_SHARE), began: Arc::default(), open_question: Arc::default() }
+        let limit = recovery.mul_f64(USED_SHARE);
+        Patience { limit, began: Arc::default(), open_question: Arc::default(), successes: Arc::default() }
     }
 
     /// Creates the check that is reported only if a worker has given up.
     pub(super) fn check(&self) -> Check {
-        let open_question = Arc::clone(&self.open_question);
-        Check::optional("last phase", move |_| Some(Diagnosis::unknown(open_question.get()?.reason())))
+        let patience = self.clone();
+        Check::optional("last phase", move |_| Some(Diagnosis::unknown(patience.doubt()?.reason())))
+    }
+
+    fn doubt(&self) -> Option<&OpenQuestion> {
+        let Successes { has_local, has_remote } = &*self.successes;
+        if self.open_question.get().is_none() && has_local.load(Relaxed) && !has_remote.load(Relaxed) {
+            return Some(&OpenQuestion::OnlyLocal);
+        }
+        self.open_question.get()
+    }
+
+    fn note_success(&self, is_local: bool) {
+        let kind = if is_local { &self.successes.has_local } else { &self.successes.has_remote };
+        kind.store(true, Relaxed);
     }
 
     /// Returns the time at which workers give up. It counts from the first call.
@@ -66,12 +94,21 @@ impl OpenQuestion {
                  plan a `last` with an operation that must succeed"
             ),
             OpenQuestion::Unanswered { operation } => format!(
-                "`{operation}` used to succeed, but in the end it got no answer, while other operations did: give the \
-                 plan a last phase with this operation, which shows whether the system is slow or has not recovered"
+                "`{operation}` used to succeed, but in the end it neither did nor was refused, unlike other operations: \
+                 give the plan a last phase with this operation, which shows whether the system is slow or has not \
+                 recovered"
             ),
             OpenQuestion::OutOfOperations => String::from(
                 "in the end, a worker ran out of operations before one of them had succeeded: give the plan a last \
                  phase with an operation that must succeed",
+            ),
+            OpenQuestion::NotRepeated { operation } => format!(
+                "a worker's last call, `{operation}`, neither succeeded nor was refused, and the plan had no more for it \
+                 after the faults: give the plan a last phase with an operation that must succeed"
+            ),
+            OpenQuestion::OnlyLocal => String::from(
+                "after the faults, only local operations succeeded, which need no node: give the plan a last phase with \
+                 an operation that must succeed",
             ),
         }
     }

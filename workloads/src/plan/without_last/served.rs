@@ -11,7 +11,7 @@ use grudge_checkers::history::{Event, Kind};
 
 use super::{OpenQuestion, Patience, Refusals};
 use crate::generator::{Boxed, Generator, Next, Worker};
-use crate::operation::Invocation;
+use crate::operation::{Declarations, Invocation};
 
 /// After so many successes, a worker stops waiting for an operation that it has not drawn. That may belong to an earlier
 /// phase of the plan.
@@ -23,13 +23,43 @@ pub(in crate::plan) struct Shared(Arc<Mutex<Main>>);
 
 struct Main {
     generator: Boxed<Invocation>,
+    /// None if the clients keep no such record. Each `fail` then counts as a refusal.
+    refusals: Option<Refusals>,
     /// The operations that have ever succeeded.
     served: BTreeSet<String>,
+    /// The workers whose latest call got no answer, with its operation.
+    unanswered: BTreeMap<Worker, String>,
+}
+
+impl Main {
+    /// Returns true if a call has succeeded, or the application has refused it.
+    fn is_answer(&self, worker: Worker, event: &Event) -> bool {
+        match &self.refusals {
+            _ if event.kind == Kind::Ok => true,
+            Some(refusals) => refusals.error_in(worker, event).is_some(),
+            None => event.kind == Kind::Fail,
+        }
+    }
+
+    fn note(&mut self, worker: Worker, event: &Event) {
+        if event.kind == Kind::Invoke {
+            self.refusals.iter().for_each(|refusals| refusals.forget(worker));
+        } else if self.is_answer(worker, event) {
+            self.unanswered.remove(&worker);
+        } else {
+            self.unanswered.insert(worker, event.f.clone());
+        }
+
+        if event.kind == Kind::Ok && !self.served.contains(&event.f) {
+            self.served.insert(event.f.clone());
+        }
+    }
 }
 
 impl Shared {
-    pub(in crate::plan) fn new(generator: Boxed<Invocation>) -> Shared {
-        Shared(Arc::new(Mutex::new(Main { generator, served: BTreeSet::new() })))
+    pub(in crate::plan) fn new(generator: Boxed<Invocation>, refusals: Option<Refusals>) -> Shared {
+        let main = Main { generator, refusals, served: BTreeSet::new(), unanswered: BTreeMap::new() };
+        Shared(Arc::new(Mutex::new(main)))
     }
 
     fn main(&self) -> MutexGuard<'_, Main> {
@@ -44,8 +74,8 @@ impl Generator<Invocation> for Shared {
 
     fn update(&mut self, now: Duration, worker: Option<Worker>, event: &Event) {
         let mut main = self.main();
-        if worker.is_some() && event.kind == Kind::Ok && !main.served.contains(&event.f) {
-            main.served.insert(event.f.clone());
+        if let Some(worker) = worker {
+            main.note(worker, event);
         }
         main.generator.update(now, worker, event);
     }
@@ -55,8 +85,7 @@ impl Generator<Invocation> for Shared {
 pub(in crate::plan) struct UntilServed {
     inner: Shared,
     patience: Patience,
-    /// None if the clients keep no such record. Each `fail` then counts as a refusal.
-    refusals: Option<Refusals>,
+    declarations: Declarations,
     /// The workers that have made a call in this phase.
     workers: BTreeMap<Worker, Service>,
 }
@@ -89,8 +118,19 @@ impl Service {
 }
 
 impl UntilServed {
-    pub(in crate::plan) fn new(inner: Shared, patience: Patience, refusals: Option<Refusals>) -> UntilServed {
-        UntilServed { inner, patience, refusals, workers: BTreeMap::new() }
+    pub(in crate::plan) fn new(inner: Shared, patience: Patience, declarations: Declarations) -> UntilServed {
+        UntilServed { inner, patience, declarations, workers: BTreeMap::new() }
+    }
+
+    /// Returns what a worker leaves open if it ends now.
+    fn open_question(&self, worker: Worker) -> Option<OpenQuestion> {
+        if let Some(service) = self.workers.get(&worker) {
+            return service.open_question();
+        }
+
+        // Its script may have ended long ago, at a call that its node did not answer.
+        let operation = self.inner.main().unanswered.get(&worker)?.clone();
+        Some(OpenQuestion::NotRepeated { operation })
     }
 
     /// Returns true if a worker has nothing left to find out.
@@ -129,7 +169,7 @@ impl Generator<Invocation> for UntilServed {
 
         // For whatever reason a worker ends, what it has not found out is reported.
         if matches!(next, Next::Done)
-            && let Some(question) = self.workers.get(&worker).and_then(Service::open_question)
+            && let Some(question) = self.open_question(worker)
         {
             self.patience.give_up(question);
         }
@@ -140,11 +180,15 @@ impl Generator<Invocation> for UntilServed {
         self.inner.update(now, worker, event);
 
         let Some(worker) = worker else { return };
-        let service = self.workers.entry(worker).or_default();
-        service.refusal = self.refusals.as_ref().and_then(|refusals| refusals.error_in(worker, event));
-        let is_refusal = service.refusal.is_some() || (event.kind == Kind::Fail && self.refusals.is_none());
+        if event.kind == Kind::Ok {
+            self.patience.note_success(self.declarations.is_local(&event.f));
+        }
 
-        if event.kind == Kind::Ok || is_refusal {
+        let main = self.inner.main();
+        let service = self.workers.entry(worker).or_default();
+        service.refusal = main.refusals.as_ref().and_then(|refusals| refusals.error_in(worker, event));
+
+        if main.is_answer(worker, event) {
             service.successes += u32::from(event.kind == Kind::Ok);
             service.unanswered.remove(&event.f);
             if service.has_succeeded() {
@@ -154,7 +198,7 @@ impl Generator<Invocation> for UntilServed {
         }
 
         // That includes a read that has timed out, which is a `fail`.
-        if event.kind != Kind::Invoke && self.inner.main().served.contains(&event.f) {
+        if event.kind != Kind::Invoke && main.served.contains(&event.f) {
             service.unanswered.insert(event.f.clone());
         }
     }
