@@ -16,7 +16,12 @@ pub mod series;
 pub mod shrink;
 pub mod suite;
 pub mod symptom;
-pub mod trials;
+
+/// The paths of earlier releases.
+#[doc(hidden)]
+pub mod trials {
+    pub use grudge_lab::{Budget, all_cores, run_numbered as run};
+}
 
 /// Returns a test that differs from the defaults in several keys.
 #[cfg(test)]

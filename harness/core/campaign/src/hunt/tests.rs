@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use grudge_lab::Lab;
+use grudge_lab::{Budget, Lab};
 use grudge_nodes::replica::bugs::Bug;
 use grudge_testbed::fault::BackendKind;
 
@@ -11,7 +11,6 @@ use super::report::{BugRow, ControlRow, FalsePositive, HuntReport, RealOutcome, 
 use super::round::{Detection, HuntRound, SeedSweep};
 use super::scenario::BugScenario;
 use super::{Hunt, single_round, table};
-use crate::trials::Budget;
 
 const HUNT: Hunt = Hunt { seed: 7, rounds: 2, budget: Duration::from_secs(60), jobs: 2 };
 

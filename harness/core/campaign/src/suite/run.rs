@@ -3,13 +3,13 @@
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use grudge_lab::{Budget, run_numbered};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::Stop;
 
 use super::SuiteTest;
 use super::outcome::TestOutcome;
 use super::report::TestRow;
-use crate::trials::{self, Budget};
 
 /// The reason of a test that was not run, or not finished, because of Ctrl-C.
 pub(super) const INTERRUPTED: &str = "the suite was interrupted";
@@ -50,7 +50,7 @@ impl SuiteRunner {
         on_end: impl Fn(&TestRow) + Sync,
     ) -> Result<Vec<TestRow>, Failure> {
         let budget = self.budget.map_or(Budget::UNLIMITED, Budget::of);
-        let rows = trials::run(0..tests.len() as u64, self.jobs.min(tests.len()), budget, |number| {
+        let rows = run_numbered(0..tests.len() as u64, self.jobs.min(tests.len()), budget, |number| {
             let test = &tests[number as usize];
             let begun = Instant::now();
 
