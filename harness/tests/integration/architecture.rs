@@ -267,27 +267,80 @@ fn a_layer_of_the_replicas_uses_only_those_below_it() {
     assert_layers("nodes/zab", &["zab", "znode", "zookeeper"]);
 }
 
+/// Returns the rule that a line of a campaign breaks by telling worlds apart, if any.
+fn broken_rule_of_campaigns(file: &Path, line: &str) -> Option<&'static str> {
+    // The types of the replicas' steps are those of every world that shows steps.
+    if line.trim_start().starts_with("//") || line.starts_with("use grudge_nodes::runtime::sim::{Activity") {
+        return None;
+    }
+
+    let mut words = line.split(is_separator);
+    if words.any(|word| ["BackendKind", "subprocess"].contains(&word)) {
+        return Some("it names a world");
+    }
+
+    let doors = ["sim::", "Lab::simulator", "Lab::clusters", "run::test", "run::programs", "Command::new"];
+    if doors.iter().any(|door| line.contains(door)) {
+        return Some("it starts runs in a world of its own choice");
+    }
+
+    // Whatever is bound to a name, compared or asked could tell which world it is.
+    let is_handed_on = line.split(".backend()").skip(1).all(|rest| rest.starts_with([',', ')']));
+    if !is_handed_on {
+        return Some("it does more with a backend than hand it on");
+    }
+
+    let is_compared = ["==", "!=", ".is_empty()", ".contains(", ".starts_with("].iter().any(|it| line.contains(it));
+    if is_compared && [".command()", "_prefix()"].iter().any(|words| line.contains(words)) {
+        return Some("it goes by the words for a world");
+    }
+
+    // Elsewhere a cost is only handed on, so that each campaign has one place that decides by it.
+    let places = ["explore/effort.rs", "shrink/policy.rs", "shrink/time_limit.rs", "suite/mod.rs"];
+    let readings = ["cost().", "cost.start", "cost.second", "cost.operation", "of_short_run", "of_waiting", "_within("];
+    if readings.iter().any(|reading| line.contains(reading)) && !places.iter().any(|place| file.ends_with(place)) {
+        return Some("it decides by the cost of a run outside its campaign's place for that");
+    }
+    None
+}
+
 #[test]
 fn no_campaign_names_a_world() {
-    let worlds =
-        ["BackendKind::", "sim::", "subprocess", "Lab::simulator", "Lab::clusters", "run::test", "Command::new"];
-    let mut naming = Vec::new();
+    let mut broken = Vec::new();
 
-    // The functions of earlier releases each stand for one world.
-    let is_exempt = |file: &PathBuf| file.ends_with("tests.rs") || file.ends_with("campaign/src/released.rs");
-    for file in rust_files(&root().join("harness/core/campaign/src")).into_iter().filter(|file| !is_exempt(file)) {
+    for file in rust_files(&root().join("harness/core/campaign/src")) {
+        // The functions of earlier releases each stand for one world.
+        if file.ends_with("tests.rs") || file.ends_with("campaign/src/released.rs") {
+            continue;
+        }
+
         let text = read(&file);
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-
-        // The types of the replicas' steps are those of every world that shows steps.
-        for line in code.lines().filter(|line| !line.starts_with("use grudge_nodes::runtime::sim::{Activity")) {
-            if worlds.iter().any(|world| line.contains(world)) {
-                naming.push(format!("{}: {}", file.display(), line.trim()));
+        for line in code.lines() {
+            if let Some(rule) = broken_rule_of_campaigns(&file, line) {
+                broken.push(format!("{}: {rule}: {}", file.display(), line.trim()));
             }
         }
     }
 
-    assert!(naming.is_empty(), "these lines should ask their lab what it can do:\n{}", naming.join("\n"));
+    assert!(broken.is_empty(), "these lines should ask the world of their lab:\n{}", broken.join("\n"));
+}
+
+#[test]
+fn the_rules_of_campaigns_refuse_a_world_in_disguise() {
+    let file = Path::new("explore/planner.rs");
+    let disguises = [
+        "fn draw(backend: BackendKind) {",
+        "if world.backend().has_local_processes() {",
+        "let backend = world.backend();",
+        "if world.folder_prefix().is_empty() {",
+        "let is_cheap = world.cost().of_short_run() < SECOND;",
+    ];
+
+    for line in disguises {
+        assert!(broken_rule_of_campaigns(file, line).is_some(), "{line}");
+    }
+    assert_eq!(broken_rule_of_campaigns(file, "if kind.supports(world.backend()) {"), None);
 }
 
 #[test]

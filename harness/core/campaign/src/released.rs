@@ -138,7 +138,7 @@ impl Suite {
     /// # Errors
     /// It cannot be read or is invalid, or grudge does not support one of its tests; the message names the line.
     pub fn read(path: &Path, seed: u64) -> Result<Suite, Failure> {
-        Suite::read_for(BackendKind::Processes, path, seed)
+        Suite::read_for(BackendKind::Processes.into(), path, seed)
     }
 
     /// Parses the text of such a suite.
@@ -146,7 +146,7 @@ impl Suite {
     /// # Errors
     /// As [`Suite::read`].
     pub fn parse(path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
-        Suite::parse_for(BackendKind::Processes, path, text, seed)
+        Suite::parse_for(BackendKind::Processes.into(), path, text, seed)
     }
 }
 

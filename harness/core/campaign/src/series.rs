@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_lab::{Abilities, Job, Lab, Trial};
+use grudge_lab::{Job, Lab, Trial, World};
 use grudge_reports::{CheckRecord, Triage};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::{self, Stopper};
@@ -92,7 +92,7 @@ pub struct FailedSeeds {
 /// A series that is under way.
 struct Progress<'a> {
     series: &'a Series<'a>,
-    abilities: Abilities,
+    world: World,
     /// Starts no further seed, and cuts short those that are under way.
     stopper: Stopper,
     /// Starts no further seed either, but lets those end that are under way.
@@ -117,7 +117,7 @@ impl Series<'_> {
         let has_given_up = Cell::new(false);
         let mut progress = Progress {
             series: self,
-            abilities: lab.abilities(),
+            world: lab.world(),
             stopper,
             has_given_up: &has_given_up,
             results: SeriesResults::default(),
@@ -216,7 +216,7 @@ impl Progress<'_> {
 
     /// Counts a seed that could not be run. That ends the series if the other seeds would fare no better.
     fn count_error(&mut self, seed: u64, failure: Failure) -> Result<(), Failure> {
-        if !self.abilities.runs_programs || matches!(failure, Failure::BadArguments(_)) {
+        if !self.world.is_transient(&failure) {
             return Err(failure);
         }
 
@@ -237,7 +237,7 @@ impl Progress<'_> {
         let alike = self.failures.entry(fingerprint).or_default();
         *alike += 1;
 
-        *alike == 1 || !self.abilities.repeats_exactly || self.failures.values().sum::<usize>() <= MAX_KEPT
+        *alike == 1 || !self.world.repeats_exactly() || self.failures.values().sum::<usize>() <= MAX_KEPT
     }
 }
 

@@ -108,7 +108,7 @@ pub(super) fn parse_budget(text: &str) -> Result<SignedDuration, String> {
 
 pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let on_processes = args.spec.search_request(BackendKind::Processes)?;
-    let as_programs = AsPrograms { backend: BackendKind::Programs, request: on_processes.clone() };
+    let as_programs = AsPrograms { world: BackendKind::Programs.into(), request: on_processes.clone() };
     let (backend, request) = if args.programs {
         programs::check_built()?;
         (BackendKind::Programs, on_processes)
@@ -126,7 +126,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new(MEASURING);
     let exploration = Exploration {
-        backend,
+        world: backend.into(),
         has_fallback: backend == BackendKind::Programs && !args.programs,
         as_programs: has_programs.then_some(&as_programs),
         shard: args.shard,
@@ -173,7 +173,7 @@ fn search(
         SearchEnd::Report(report) => Ok(*report),
         SearchEnd::Obstacle { obstacle, took } => {
             let fallback = Exploration {
-                backend: BackendKind::Processes,
+                world: BackendKind::Processes.into(),
                 has_fallback: false,
                 budget: exploration.budget_after(took),
                 ..*exploration

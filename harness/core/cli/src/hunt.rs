@@ -172,12 +172,12 @@ fn save_reduced_test(
 ) -> Result<(), Failure> {
     let Some(find) = row.rounds.iter().find_map(|round| round.found.as_ref()) else { return Ok(()) };
     let mut lab = Lab::simulator(None);
-    let spec = scenario.sim.spec(Some(row.bug), row.bug, find.seed, lab.backend());
+    let spec = scenario.sim.spec(Some(row.bug), row.bug, find.seed, lab.world());
     let trial = lab.run_one(spec.clone())?;
     let findings = Findings::of(trial.judgements());
     let name = value_name(&row.bug);
 
-    let seeds = shrink::default_seeds(lab.backend());
+    let seeds = shrink::default_seeds(lab.world().backend());
     match shrink::in_simulation(lab, &spec, &trial.schedule()?, findings, seeds, budget.unsigned_abs())? {
         Some(small) => store::write(&folder.join(format!("{name}.toml")), small.text()?.as_bytes())?,
         None => terminal::print_error(&format!(

@@ -121,11 +121,11 @@ fn replay(
 ) -> Result<ReplaySummary, Failure> {
     let mut lab = Lab::new(backend, Some(1), Folders::Lasting(args.store.clone())).with_log();
 
-    let family = format!("{}{}", lab.backend().folder_prefix(), recorded.spec.name());
+    let family = format!("{}{}", lab.world().folder_prefix(), recorded.spec.name());
     let latest = args.store.join(family).join("latest").canonicalize();
 
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.abilities()));
+    let mode = args.by.unwrap_or_else(|| recorded.best_mode(lab.world()));
     let replayed = match exactly {
         Some(folder) => {
             // Each try moves the link `latest`, by which the run may be named.

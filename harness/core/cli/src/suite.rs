@@ -15,7 +15,7 @@ use grudge_campaign::suite::report::{self, SuiteReport, TestRow};
 use grudge_campaign::suite::run::SuiteRunner;
 use grudge_campaign::suite::shard::Shard;
 use grudge_campaign::suite::{Suite, SuiteTest, WhenMissing, child, museum, table};
-use grudge_lab::{Abilities, Budget, Folders, Lab};
+use grudge_lab::{Budget, Folders, Lab, World};
 use grudge_linux::mutex;
 use grudge_reports::terminal;
 use grudge_run::sim;
@@ -92,7 +92,7 @@ impl SuiteArgs {
         }
 
         // The suite is read again, so what it has to say about its file is said only then.
-        let as_programs = || logging::silently(|| Suite::read_for(BackendKind::Programs, file, 0));
+        let as_programs = || logging::silently(|| Suite::read_for(BackendKind::Programs.into(), file, 0));
         let needs_programs = |test: &SuiteTest| sim::backend_for(&test.spec) == BackendKind::Programs;
         match self.programs || as_programs().is_ok_and(|suite| suite.tests.iter().any(needs_programs)) {
             true => BackendKind::Programs,
@@ -107,8 +107,8 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     }
 
     let file = args.file.as_ref().expect("it is required without a subcommand");
-    let backend = args.backend(file);
-    let suite = Suite::read_for(backend, file, args.seed.unwrap_or_else(fresh_seed))?;
+    let world = World::from(args.backend(file));
+    let suite = Suite::read_for(world, file, args.seed.unwrap_or_else(fresh_seed))?;
     let tests = selected_tests(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));
@@ -126,7 +126,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     let folder = report::folder(&args.output.store, &suite.name, started)?;
     terminal::print_status(&format!("{}: {}, seed {}\n", suite.name, counted(tests.len(), "test"), suite.seed));
 
-    let rows = perform(args, backend, &suite, &tests, &folder)?;
+    let rows = perform(args, world, &suite, &tests, &folder)?;
     let mut checksums = Checksums::default();
     let rows = rows.into_iter().zip(&tests);
     let rows = rows.map(|(row, test)| row.with_run(&folder, test).with_checksum(test, &mut checksums)).collect();
@@ -192,7 +192,7 @@ struct Progress {
 /// Runs the tests. A test process is killed when the thread that started it ends, so that thread waits for it.
 fn perform(
     args: &SuiteArgs,
-    backend: BackendKind,
+    world: World,
     suite: &Suite,
     tests: &[SuiteTest],
     folder: &Path,
@@ -222,15 +222,13 @@ fn perform(
             show(running);
         }
         let store = folder.join(&test.name);
-        let mut lab = Lab::new(backend, Some(1), Folders::Lasting(store.clone()));
+        let mut lab = Lab::new(world, Some(1), Folders::Lasting(store.clone()));
         let outcome = child::run_in(&mut lab, test, suite.when_missing, &store, &stop);
         museum::remove_data(test, &outcome, &store);
         outcome
     };
 
-    let is_cheap = Abilities::of(backend).is_cheap;
-    let length = |test: &SuiteTest| if is_cheap { Duration::ZERO } else { test.length() };
-    runner.run_by(tests, length, &stop, run_one, on_end)
+    runner.run_by(tests, |test| test.time_needed(world.cost()), &stop, run_one, on_end)
 }
 
 #[cfg(test)]

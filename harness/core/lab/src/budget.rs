@@ -10,21 +10,33 @@ pub struct Budget {
     end: Option<Instant>,
     /// Set if the next run may start even though it cannot end in time.
     owes_a_run: bool,
+    /// Set if runs may be given up when it ends.
+    is_firm: bool,
 }
 
 impl Budget {
     /// A budget that only Ctrl-C ends.
-    pub const UNLIMITED: Budget = Budget { end: None, owes_a_run: false };
+    pub const UNLIMITED: Budget = Budget { end: None, owes_a_run: false, is_firm: false };
 
     /// Returns a budget that begins now. One beyond the range of the clock is unlimited.
     #[must_use]
     pub fn of(time: Duration) -> Budget {
-        Budget { end: Instant::now().checked_add(time), owes_a_run: false }
+        Budget { end: Instant::now().checked_add(time), owes_a_run: false, is_firm: false }
     }
 
     /// Lets the first run of a campaign start however long it is. Only Ctrl-C prevents that.
     pub fn with_first_run(self) -> Budget {
         Budget { owes_a_run: true, ..self }
+    }
+
+    /// Lets a lab give up the runs that are under way when it ends, if it cannot foresee how long they take.
+    pub fn firm(self) -> Budget {
+        Budget { is_firm: true, ..self }
+    }
+
+    /// Returns true if it is [firm](Budget::firm), and has ended.
+    pub(super) fn cuts_runs_short(&self) -> bool {
+        self.is_firm && !self.fits(Duration::ZERO)
     }
 
     /// Decides whether a run of that length is started now.

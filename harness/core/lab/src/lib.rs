@@ -1,14 +1,16 @@
 //! The one door to runs, for all commands that need many.
 //!
 //! A [`Lab`] runs tests in one world: the [simulator], or [clusters] of real processes. A [`Campaign`] chooses the
-//! tests and learns from each [`Trial`]. It asks the lab for its [`Abilities`], and never which world that is, so a new
-//! world needs a file here and no change in any campaign.
+//! tests and learns from each [`Trial`]. It asks the lab's [`World`] whether runs repeat exactly, what they
+//! [cost](Cost), and what a test may have, but never which world that is. So a new world needs no change in any
+//! campaign.
 #![allow(missing_docs, reason = "most items are public only for the other crates of the harness")]
 
-mod abilities;
+mod branching;
 mod budget;
 mod child;
 mod clusters;
+mod cost;
 mod installations;
 mod load;
 mod numbered;
@@ -19,16 +21,17 @@ mod stores;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod world;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-pub use abilities::Abilities;
 use anyhow::anyhow;
+pub use branching::Branching;
 pub use budget::Budget;
 use clusters::Clusters;
+pub use cost::Cost;
 pub use grudge_run::sim::{Branch, Study};
-use grudge_run::{programs, sim};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::BackendKind;
@@ -40,6 +43,7 @@ pub use numbered::run_numbered;
 use sequence::Sequence;
 use simulator::Simulator;
 pub use trial::{Halt, HaltCause, Observations, Trial, role_after};
+pub use world::World;
 
 /// A source of tests that learns from their runs.
 pub trait Campaign {
@@ -68,9 +72,9 @@ pub trait Campaign {
 #[derive(Clone)]
 pub struct Job {
     pub spec: TestSpec,
-    /// Further arguments of `grudge test`, in a world that [runs programs](Abilities::runs_programs).
+    /// Further arguments of `grudge test`, for a lab that starts it. The others ignore them.
     pub arguments: Vec<String>,
-    /// Additions to the run, in a world that [repeats exactly](Abilities::repeats_exactly).
+    /// Additions to the run, as far as its world has them.
     pub study: Study,
     /// A number by which its campaign knows it.
     pub label: usize,
@@ -93,33 +97,24 @@ pub enum Folders {
 
 /// A place that runs tests.
 pub struct Lab {
-    world: World,
+    engine: Engine,
 }
 
-enum World {
+enum Engine {
     Simulator(Simulator),
     Clusters(Box<Clusters>),
 }
 
-/// Checks what a world demands of a test beyond [`TestSpec::resolve`], so that it is refused before any other is run.
-pub fn check(backend: BackendKind, spec: &TestSpec) -> Result<(), Failure> {
-    match backend {
-        BackendKind::Simulation => sim::check(spec),
-        BackendKind::Programs => programs::check_built(),
-        BackendKind::Processes | BackendKind::Hosts => Ok(()),
-    }
-}
-
 impl Lab {
     /// Creates a lab on this machine that runs `jobs` tests at a time, or else as many as the machine carries.
-    pub fn new(backend: BackendKind, jobs: Option<usize>, folders: Folders) -> Lab {
-        let world = match backend {
-            BackendKind::Simulation => World::Simulator(Simulator::new(jobs.unwrap_or_else(all_cores))),
-            BackendKind::Programs => World::Simulator(Simulator::of_programs(jobs.unwrap_or_else(all_cores), folders)),
-            BackendKind::Processes => World::Clusters(Box::new(Clusters::new(jobs, folders))),
+    pub fn new(world: impl Into<World>, jobs: Option<usize>, folders: Folders) -> Lab {
+        let engine = match world.into().backend() {
+            BackendKind::Simulation => Engine::Simulator(Simulator::new(jobs.unwrap_or_else(all_cores))),
+            BackendKind::Programs => Engine::Simulator(Simulator::of_programs(jobs.unwrap_or_else(all_cores), folders)),
+            BackendKind::Processes => Engine::Clusters(Box::new(Clusters::new(jobs, folders))),
             BackendKind::Hosts => unreachable!("commands refuse to run many tests on hosts"),
         };
-        Lab { world }
+        Lab { engine }
     }
 
     /// Creates the simulator, which needs no store.
@@ -134,52 +129,55 @@ impl Lab {
 
     /// Creates another lab with the same settings.
     pub fn another(&self) -> Lab {
-        let world = match &self.world {
-            World::Simulator(simulator) => World::Simulator(simulator.another()),
-            World::Clusters(clusters) => World::Clusters(Box::new(clusters.another())),
+        let engine = match &self.engine {
+            Engine::Simulator(simulator) => Engine::Simulator(simulator.another()),
+            Engine::Clusters(clusters) => Engine::Clusters(Box::new(clusters.another())),
         };
-        Lab { world }
+        Lab { engine }
     }
 
     /// Creates the clusters on which a failure of simulated programs can be tried. No other lab has such a counterpart.
     pub fn real_counterpart(&self) -> Option<Lab> {
-        let World::Simulator(simulator) = &self.world else { return None };
+        let Engine::Simulator(simulator) = &self.engine else { return None };
         Some(Lab::new(BackendKind::Processes, None, simulator.folders()?))
+    }
+
+    /// Returns the access to runs that can branch. Only those of state machines can.
+    pub fn branching(&self) -> Option<Branching> {
+        if self.world().backend() != BackendKind::Simulation {
+            return None;
+        }
+        Some(Branching(self.another()))
     }
 
     /// Lets its runs write to standard error as a single run does. They are silent otherwise, since there are so many.
     pub fn with_log(mut self) -> Lab {
-        match &mut self.world {
-            World::Simulator(simulator) => simulator.has_log = true,
-            World::Clusters(clusters) => clusters.has_log = true,
+        match &mut self.engine {
+            Engine::Simulator(simulator) => simulator.has_log = true,
+            Engine::Clusters(clusters) => clusters.has_log = true,
         }
         self
     }
 
-    /// Returns what decides which faults and options a test may have here.
-    pub fn backend(&self) -> BackendKind {
-        match &self.world {
-            World::Simulator(simulator) => simulator.backend(),
-            World::Clusters(_) => BackendKind::Processes,
+    pub fn world(&self) -> World {
+        match &self.engine {
+            Engine::Simulator(simulator) => simulator.backend().into(),
+            Engine::Clusters(_) => BackendKind::Processes.into(),
         }
-    }
-
-    pub fn abilities(&self) -> Abilities {
-        Abilities::of(self.backend())
     }
 
     /// Notes that the caller has installed a system. The lab installs any other before its first run.
     pub fn note_installed(&mut self, system: &System) {
-        if let World::Clusters(clusters) = &mut self.world {
+        if let Engine::Clusters(clusters) = &mut self.engine {
             clusters.installations.note(system);
         }
     }
 
     /// Returns the most runs that were under way at a time.
     pub fn width(&self) -> usize {
-        match &self.world {
-            World::Simulator(simulator) => simulator.jobs,
-            World::Clusters(clusters) => clusters.widest,
+        match &self.engine {
+            Engine::Simulator(simulator) => simulator.jobs,
+            Engine::Clusters(clusters) => clusters.widest,
         }
     }
 
@@ -188,9 +186,9 @@ impl Lab {
     /// # Errors
     /// That of the campaign, or the lab itself cannot work.
     pub fn run(&mut self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
-        match &mut self.world {
-            World::Simulator(simulator) => simulator.run(campaign, budget),
-            World::Clusters(clusters) => clusters.run(campaign, budget),
+        match &mut self.engine {
+            Engine::Simulator(simulator) => simulator.run(campaign, budget),
+            Engine::Clusters(clusters) => clusters.run(campaign, budget),
         }
     }
 
@@ -242,12 +240,12 @@ impl Lab {
         Ok(essences)
     }
 
-    /// Runs one test. A [cheap](Abilities::is_cheap) one is run even after Ctrl-C.
+    /// Runs one test. A simulated one is run even after Ctrl-C.
     ///
     /// # Errors
     /// It cannot be run, or was interrupted before it had a verdict.
     pub fn run_one(&mut self, test: impl Into<Job>) -> Result<Trial, Failure> {
-        if let World::Simulator(simulator) = &self.world {
+        if let Engine::Simulator(simulator) = &self.engine {
             return simulator.run_one(&test.into(), &Stop::never());
         }
 

@@ -78,6 +78,8 @@ impl<'a, T> Work<'a, Outcome<T>> for Pieces<'a, T> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
+
     use super::*;
 
     #[test]
@@ -93,6 +95,20 @@ mod tests {
     fn the_first_failure_is_returned() {
         let trial = |n| if n < 7 { Ok(ControlFlow::Continue(())) } else { Err(Failure::BadArguments(format!("{n}"))) };
         assert_eq!(run_numbered(0..100, 4, Budget::UNLIMITED, trial).expect_err("trials fail").to_string(), "7");
+    }
+
+    #[test]
+    fn a_long_piece_holds_up_no_others() {
+        let both = Barrier::new(2);
+        let trial = |n| {
+            // The first goes on until the last has begun.
+            if n == 0 || n == 199 {
+                both.wait();
+            }
+            Ok(ControlFlow::Continue(n))
+        };
+
+        assert_eq!(run_numbered(0..200, 2, Budget::UNLIMITED, trial).expect("no trial fails"), Vec::from_iter(0..200));
     }
 
     #[test]

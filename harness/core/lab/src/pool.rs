@@ -21,7 +21,8 @@ pub(super) type Task<'a, T> = Box<dyn FnOnce(&Stop) -> T + Send + 'a>;
 
 /// A source of tasks that takes their results.
 pub(super) trait Work<'a, T> {
-    /// Returns the next task; none if there is none for now. The work ends when no task is under way then.
+    /// Returns the next task; none if there is none for now, or the work is over. The work ends when no task is under
+    /// way then.
     fn next(&mut self) -> Option<Task<'a, T>>;
 
     fn absorb(&mut self, result: T) -> Result<(), Failure>;

@@ -110,7 +110,7 @@ impl<'a, C: Campaign> Work<'a, Done<C::Essence>> for Runs<'a, C> {
     }
 
     fn is_over(&self) -> bool {
-        self.campaign.is_over()
+        self.campaign.is_over() || self.budget.cuts_runs_short() && self.simulator.gives_up_runs()
     }
 }
 

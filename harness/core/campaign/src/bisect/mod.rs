@@ -172,7 +172,7 @@ impl Bisection<'_> {
         let ReleaseRange { oldest, newest } = self.range.clone();
         for end in [&oldest, &newest] {
             let test = self.test_of(end, 0);
-            let workload = test.resolved()?.workload_for(lab.backend())?;
+            let workload = lab.world().workload(&test)?;
             for finding in self.findings {
                 test.check_finding(finding, &workload)
                     .map_err(|why| Failure::BadArguments(format!("--finding {why}")))?;

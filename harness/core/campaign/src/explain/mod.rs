@@ -34,16 +34,16 @@ pub struct Inquiry<'a> {
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Explanation>, Failure> {
-    if !inquiry.lab.abilities().can_branch {
+    let Some(mut branching) = inquiry.lab.branching() else {
         return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
-    }
+    };
 
     // Either search could use up all the time, so the first gets at most half of it.
-    let Inquiry { symptom, lab, budget, .. } = inquiry;
+    let Inquiry { symptom, budget, .. } = inquiry;
     let half = Budget::of(budget.left() / 2);
-    let needs = needs::of_run(spec, schedule, Inquiry { lab: &mut *lab, budget: half, ..inquiry })?;
+    let needs = needs::of_run(spec, schedule, Inquiry { budget: half, ..inquiry })?;
 
-    Ok(match odds::of_test(spec, symptom, lab, budget)? {
+    Ok(match odds::of_test(spec, symptom, &mut branching, budget)? {
         Some(Explanation::Odds { curves, wrong_step, .. }) => Some(Explanation::Odds { curves, wrong_step, needs }),
         _ => needs.map(Explanation::Needs),
     })

@@ -29,7 +29,7 @@ const MORE_TRIES: u32 = 4;
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Needs>, Failure> {
     let Inquiry { symptom, tries, lab, budget, folder } = inquiry;
     let goal = Goal::Symptom(symptom.clone());
-    let command = lab.backend().command();
+    let command = lab.world().command();
 
     for reproduction in Reproduction::all(spec, schedule) {
         let mut experiments = Experiments::new(&reproduction, lab, &goal, budget);

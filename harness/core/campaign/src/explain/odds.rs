@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_lab::{Branch, Budget, Job, Lab, Study};
+use grudge_lab::{Branch, Branching, Budget};
 use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
@@ -33,7 +33,7 @@ struct Sampler<'a> {
     spec: &'a TestSpec,
     symptom: &'a Symptom,
     remedy: Remedy,
-    lab: &'a mut Lab,
+    branching: &'a mut Branching,
     budget: Budget,
     /// The times at which anything happens, in order.
     times: &'a [Duration],
@@ -45,11 +45,10 @@ struct Sampler<'a> {
 pub(crate) fn of_test(
     spec: &TestSpec,
     symptom: &Symptom,
-    lab: &mut Lab,
+    branching: &mut Branching,
     budget: Budget,
 ) -> Result<Option<Explanation>, Failure> {
-    let study = Study { keeps_activity: true, ..Study::default() };
-    let mut trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
+    let mut trial = branching.watch(spec)?;
     if !symptom.is_among(&Symptom::of_trial(&trial)) {
         return Ok(None);
     }
@@ -64,7 +63,7 @@ pub(crate) fn of_test(
 
     let mut curves = Vec::new();
     for remedy in [Remedy::Restart, Remedy::Heal] {
-        let sampler = Sampler { spec, symptom, remedy, lab, budget, times: &times, points: BTreeMap::new() };
+        let sampler = Sampler { spec, symptom, remedy, branching, budget, times: &times, points: BTreeMap::new() };
         curves.extend(sampler.into_curve(&run)?);
     }
 
@@ -76,7 +75,7 @@ pub(crate) fn of_test(
     let answer = wrong_step::by_answer(&trial, symptom, &run);
     let answer = answer.filter(|step| damage.is_none_or(|jump| step.seconds <= jump.seconds));
 
-    let wrong_step = wrong_step::by_invariant(spec, lab)?.or(answer);
+    let wrong_step = wrong_step::by_invariant(spec, branching)?.or(answer);
     Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step, needs: None }))
 }
 
@@ -178,14 +177,13 @@ impl Sampler<'_> {
         }
 
         // Every moment has the same seeds, which steadies the curve.
-        let continuations = (0..CONTINUATIONS).map(|seed| {
-            let branch = Some(Branch { at: self.times[index], seed, restarts: self.remedy == Remedy::Restart });
-            Job { study: Study { branch, ..Study::default() }, ..Job::from(self.spec.clone()) }
-        });
+        let at = self.times[index];
+        let restarts = self.remedy == Remedy::Restart;
+        let branches = (0..CONTINUATIONS).map(|seed| Branch { at, seed, restarts });
 
-        let symptom = self.symptom;
-        let shows_symptom = |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial)));
-        let failures = self.lab.collect(continuations, self.budget, shows_symptom)?;
+        let Sampler { spec, symptom, budget, .. } = *self;
+        let failures =
+            self.branching.collect(spec, branches, budget, |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial))))?;
 
         let is_complete = failures.len() as u64 == CONTINUATIONS;
         self.points.insert(index, failures.into_iter().collect());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_lab::{Job, Lab, Study, Trial};
+use grudge_lab::{Branching, Trial};
 use grudge_nodes::replica::NodeId;
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
 use grudge_reports::explanation::{Ground, WrongStep};
@@ -16,9 +16,8 @@ use super::event::{self, Course};
 use crate::symptom::Symptom;
 
 /// Repeats a run with all invariants and rules checked after each step, and returns the first step that breaks one.
-pub(super) fn by_invariant(spec: &TestSpec, lab: &mut Lab) -> Result<Option<WrongStep>, Failure> {
-    let study = Study { audits_each_step: true, ..Study::default() };
-    let mut trial = lab.run_one(Job { study, ..Job::from(spec.clone()) })?;
+pub(super) fn by_invariant(spec: &TestSpec, branching: &mut Branching) -> Result<Option<WrongStep>, Failure> {
+    let mut trial = branching.audit(spec)?;
     let Some((first, start)) = trial.first_broken_invariant() else { return Ok(None) };
     let run = &Course::of(&mut trial, start)?;
 

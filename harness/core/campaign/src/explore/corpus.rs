@@ -150,14 +150,14 @@ impl Corpus {
     /// Returns what the last search of the same system in the same world has measured.
     pub(super) fn measurements(&self, space: &SearchSpace) -> Option<Measurements> {
         self.measured
-            .get(space.backend.command())
+            .get(space.world.command())
             .filter(|kept| kept.system == space.system_hash())
             .map(|kept| kept.values)
     }
 
     pub(super) fn keep_measurements(&mut self, space: &SearchSpace, values: Measurements) {
         self.measured
-            .insert(space.backend.command().to_owned(), KeptMeasurements { system: space.system_hash(), values });
+            .insert(space.world.command().to_owned(), KeptMeasurements { system: space.system_hash(), values });
     }
 
     /// Adds what only another corpus has. Both may stem from the same one, so of two counts the higher holds.

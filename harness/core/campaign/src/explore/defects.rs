@@ -21,9 +21,10 @@ use serde::Serialize;
 
 use super::circumstances::Circumstances;
 use super::discovery::Discovery;
+use super::effort::Effort;
 use super::{Exploration, Progress, real_runs};
 use crate::explain::odds;
-use crate::shrink::attempts::Attempts;
+use crate::shrink::attempts::{Attempts, Seeds};
 use crate::shrink::{Goal, Origin, Original, Reliability, Shrinker};
 use crate::symptom::Symptom;
 
@@ -92,21 +93,20 @@ pub(super) struct SmallTest {
 pub(super) fn of(
     mut discoveries: Vec<Discovery>,
     settings: &Exploration<'_>,
+    effort: &Effort,
     lab: &mut Lab,
     folder: &Path,
     budget: Budget,
 ) -> Result<Vec<Defect>, Failure> {
     // The first sign of a defect gets the small test, which says more if it needs no loss of writes.
-    if lab.abilities().runs_programs {
-        discoveries.sort_by_key(|discovery| discovery.circumstances.weight());
-    }
+    discoveries.sort_by_key(|discovery| discovery.circumstances.weight());
 
     let mut defects: Vec<Defect> = Vec::new();
     let count = discoveries.len();
 
     for (index, discovery) in discoveries.into_iter().enumerate() {
         let sign = Sign::of(&discovery);
-        if let Some(same) = find_same(&discovery, &defects, lab, budget)? {
+        if let Some(same) = find_same(&discovery, &defects, effort.grouping_seeds, lab, budget)? {
             defects[same].signs.push(sign);
             continue;
         }
@@ -127,6 +127,7 @@ pub(super) fn of(
 fn find_same(
     discovery: &Discovery,
     defects: &[Defect],
+    seeds: u32,
     lab: &mut Lab,
     budget: Budget,
 ) -> Result<Option<usize>, Failure> {
@@ -139,9 +140,8 @@ fn find_same(
 
     for (index, defect) in defects.iter().enumerate() {
         if let Some(small) = &defect.small
-            && lab.abilities().is_cheap
             && budget.fits(Duration::ZERO)
-            && is_caused_by(discovery, &small.spec, lab)?
+            && is_caused_by(discovery, &small.spec, seeds, lab)?
         {
             return Ok(Some(index));
         }
@@ -149,13 +149,15 @@ fn find_same(
     Ok(None)
 }
 
-/// Returns true if the faults of a small test cause the symptom of a discovery, under its load.
-fn is_caused_by(discovery: &Discovery, small: &TestSpec, lab: &mut Lab) -> Result<bool, Failure> {
+/// Returns true if the faults of a small test cause the symptom of a discovery, under its load and with one of so
+/// many seeds.
+fn is_caused_by(discovery: &Discovery, small: &TestSpec, seeds: u32, lab: &mut Lab) -> Result<bool, Failure> {
     let TestSpec { nodes, script, parameters, time, .. } = small.clone();
     let spec = TestSpec { nodes, script, parameters, time, faults: Vec::new(), ..discovery.spec.clone() };
 
     let goal = Goal::Symptom(discovery.symptom().clone());
-    Ok(Attempts::with_other_seeds(lab, &goal).run_one(&spec)?.tries.failed > 0)
+    let mut attempts = Attempts::new(lab, &goal, Seeds::Measuring { count: seeds }, Budget::UNLIMITED);
+    Ok(attempts.run_one(&spec)?.tries.failed > 0)
 }
 
 fn larger_part(time: Duration) -> Duration {
@@ -180,7 +182,7 @@ impl SmallTest {
     /// Shrinks and explains a discovery in this time. Writes the test to `file`, and keeps its run below `store`.
     fn find(
         discovery: &Discovery,
-        lab: &mut Lab,
+        lab: &Lab,
         time: Duration,
         file: &Path,
         store: &Path,
@@ -188,9 +190,10 @@ impl SmallTest {
         let budget = Budget::of(time);
         let symptom = discovery.symptom();
 
-        // Where runs can branch, the explanation needs runs of its own. Elsewhere those of the shrinking give it.
-        let can_branch = lab.abilities().can_branch;
-        let time = if can_branch || lab.abilities().simulates_programs() { larger_part(time) } else { time };
+        // Branches and tries on real processes need some of the time.
+        let mut branching = lab.branching();
+        let has_later_runs = branching.is_some() || lab.real_counterpart().is_some();
+        let time = if has_later_runs { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);
 
         // The defect is reported with or without a small test.
@@ -215,10 +218,15 @@ impl SmallTest {
         let difference = results.environment.world.and_then(|world| world.difference);
 
         let has_real_faults = spec.script.iter().all(|step| step.fault.kind().about().on_processes);
-        let has_real_counterpart = lab.abilities().simulates_programs() && has_real_faults;
-        let real_tries = if has_real_counterpart { real_runs::of(&spec, symptom, lab, budget) } else { None };
+        let real_lab = if has_real_faults { lab.real_counterpart() } else { None };
+        let has_real_counterpart = real_lab.is_some();
+        let real_tries = real_lab.and_then(|mut real_lab| real_runs::of(&spec, symptom, &mut real_lab, budget));
 
-        let explanation = if can_branch { odds::of_test(&spec, symptom, lab, budget)? } else { needs };
+        // Without branches, the runs of the shrinking give the explanation.
+        let explanation = match &mut branching {
+            Some(branching) => odds::of_test(&spec, symptom, branching, budget)?,
+            None => needs,
+        };
         if let Some(explanation) = &explanation {
             explanation.attach_to(&folder)?;
         }

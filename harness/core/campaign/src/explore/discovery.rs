@@ -17,7 +17,7 @@ pub(super) struct Discovery {
     pub(super) symptoms: Vec<Symptom>,
     /// All symptoms of the run.
     pub(super) all_symptoms: Vec<Symptom>,
-    /// For programs, the same symptom without one of these is another discovery.
+    /// The same symptom without one of these is another discovery.
     pub(super) circumstances: Circumstances,
     pub(super) spec: TestSpec,
     pub(super) schedule: Schedule,
@@ -60,5 +60,10 @@ impl Discovery {
 
     pub(super) fn symptom(&self) -> &Symptom {
         &self.symptoms[0]
+    }
+
+    /// Returns true if its defect may be the cause of a symptom that has shown under these circumstances.
+    pub(super) fn explains(&self, symptom: &Symptom, circumstances: &Circumstances) -> bool {
+        symptom.is_among(&self.symptoms) && self.circumstances.may_explain(circumstances)
     }
 }

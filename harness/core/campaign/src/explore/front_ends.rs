@@ -7,11 +7,10 @@ use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
-use grudge_lab::Lab;
+use grudge_lab::{Lab, World};
 use grudge_reports::first_line;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::counted;
-use grudge_testbed::fault::BackendKind;
 use serde::Serialize;
 
 use super::coverage::Coverage;
@@ -31,7 +30,7 @@ const MIN_TIME: Duration = Duration::from_secs(15);
 
 /// The world in which the replicas run as programs, and the request as it holds there.
 pub struct AsPrograms {
-    pub backend: BackendKind,
+    pub world: World,
     pub request: SearchRequest,
 }
 
@@ -59,10 +58,9 @@ impl FrontEnds {
         lab: &mut Lab,
         folder: &Path,
     ) -> Result<Option<FrontEnds>, Failure> {
-        let Some(AsPrograms { backend, request }) =
-            settings.as_programs.filter(|_| !settings.without.contains(&Mechanism::FrontEnds))
-        else {
-            return search.run(lab, u64::MAX).map(|()| None);
+        let AsPrograms { world, request } = match settings.as_programs {
+            Some(as_programs) if !settings.without.contains(&Mechanism::FrontEnds) => as_programs,
+            _ => return search.run(lab, u64::MAX).map(|()| None),
         };
 
         let mut all = FrontEnds::default();
@@ -79,7 +77,7 @@ impl FrontEnds {
             request.base.seed = search.planner.next_seed();
 
             let round = Exploration {
-                backend: *backend,
+                world: *world,
                 as_programs: None,
                 merge: &[],
                 budget: search.budget.left(),

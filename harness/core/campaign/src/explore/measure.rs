@@ -31,13 +31,8 @@ use crate::symptom::Symptom;
 const ELECTION_RUNS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(40)];
 /// Two runs of the same length wait for an election for times that differ by at most so many seconds.
 const WAIT_TOLERANCE: f64 = 1.0;
-/// How often an election and a restart are measured where runs are cheap. One may take twice as long as most.
-/// Elsewhere the runs of the search correct it.
-const CHEAP_TRIES: usize = 5;
-/// The length of the other runs. It is short, since the budget does not limit them.
-const SHORT_RUN: Duration = Duration::from_secs(5);
-/// The healthy run is so many times as long if that is cheap: a few hundred operations end before the first snapshot.
-const CHEAP_HEALTHY_FACTOR: i32 = 6;
+/// The length of the runs with a restart. It is short, since the budget does not limit them.
+const RESTART_RUN: Duration = Duration::from_secs(5);
 /// The time for which a crashed node stays down. It misses operations, and has most of the rest to catch up.
 const DOWNTIME: Duration = Duration::from_millis(2_500);
 /// The time of a run at which its fault begins: after the first operations, and with most of the run still to come.
@@ -141,7 +136,6 @@ impl<'a> Survey<'a> {
 
     /// Learns what the system does, and measures those of its times that are not `known`.
     pub(super) fn take(&mut self, lab: &mut Lab, known: Measurements) -> Result<(), Failure> {
-        let abilities = self.space.abilities();
         self.log.add(known);
 
         self.probes.push(Probe::Healthy);
@@ -149,13 +143,18 @@ impl<'a> Survey<'a> {
             self.probes.push(Probe::Repetition);
         }
 
-        // Simulated programs record their calls on files at no cost in time, so one restart serves both purposes.
-        let restart = self.space.crash().filter(|_| known.start.is_none() || abilities.simulates_programs());
-        let restart = restart.map(|crash| Probe::Restart { crash });
-        let election = self.first_election().filter(|_| known.election.is_none());
+        let mut timed = Vec::new();
 
-        for _ in 0..if abilities.is_cheap { CHEAP_TRIES } else { 1 } {
-            self.probes.extend(restart.iter().chain(&election).cloned());
+        // If all runs record their calls on files, a restart is needed for those even when its time is known.
+        if known.start.is_none() || self.space.always_records_files {
+            timed.extend(self.space.crash().map(|crash| Probe::Restart { crash }));
+        }
+        if known.election.is_none() {
+            timed.extend(self.first_election());
+        }
+
+        for _ in 0..self.space.effort.measuring_tries {
+            self.probes.extend_from_slice(&timed);
         }
         lab.run(self, Budget::UNLIMITED)
     }
@@ -203,8 +202,8 @@ impl<'a> Survey<'a> {
     fn test(&self, probe: &Probe) -> TestSpec {
         let step = |fault: &Fault, hold| Step::new(Trigger::At(FAULT_BEGINS), fault.clone(), hold);
         let (time, script) = match probe {
-            Probe::Healthy | Probe::Repetition => (SHORT_RUN, Vec::new()),
-            Probe::Restart { crash } | Probe::RecordedRestart { crash } => (SHORT_RUN, vec![step(crash, DOWNTIME)]),
+            Probe::Healthy | Probe::Repetition => (self.space.effort.healthy_run, Vec::new()),
+            Probe::Restart { crash } | Probe::RecordedRestart { crash } => (RESTART_RUN, vec![step(crash, DOWNTIME)]),
             Probe::Election { deposition, attempt } => {
                 let until = Some(Trigger::Leader { nth: 1, then: Duration::ZERO });
                 let time = ELECTION_RUNS[*attempt];
@@ -215,9 +214,10 @@ impl<'a> Survey<'a> {
         let time = SignedDuration::try_from(time).unwrap_or_default();
         let plain = self.space.plain_test();
 
-        let is_cheap = *probe == Probe::Healthy && self.space.abilities().is_cheap;
         let seed = plain.seed.wrapping_add(if *probe == Probe::Repetition { 0 } else { self.begun as u64 });
-        TestSpec { time: if is_cheap { time * CHEAP_HEALTHY_FACTOR } else { time }, script, seed, ..plain }
+        let is_for_files = matches!(probe, Probe::Healthy | Probe::RecordedRestart { .. });
+        let record_files = plain.record_files || is_for_files && self.space.world.can_record_files();
+        TestSpec { time, script, seed, record_files, ..plain }
     }
 
     /// Returns the election that was waited for, if no run has seen one.
@@ -249,7 +249,7 @@ impl<'a> Survey<'a> {
 
                 let shows_files = run.timeline.iter().any(|it| matches!(it.what, What::Cue(Cue::File(..))));
                 if shows_files
-                    && !self.space.abilities().simulates_programs()
+                    && !self.space.always_records_files
                     && let Some(crash) = self.space.crash()
                 {
                     self.probes.push(Probe::RecordedRestart { crash });
@@ -295,19 +295,11 @@ impl<'a> Campaign for Survey<'a> {
         job.study.patience = self.settings.has_fallback.then_some(PATIENCE);
         self.begun += 1;
 
-        if self.space.abilities().repeats_exactly {
-            return Some(job);
-        }
-
         // With `all`, the run names the faults that the machine lacks. None is due before it ends.
-        Some(match probe {
-            Probe::Healthy => {
-                let spec = TestSpec { record_files: true, ..job.spec };
-                Job { spec, arguments: ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into(), ..job }
-            }
-            Probe::RecordedRestart { .. } => Job { spec: TestSpec { record_files: true, ..job.spec }, ..job },
-            _ => job,
-        })
+        if probe == Probe::Healthy {
+            job.arguments = ["--faults", "all", "--fault-gap", "1h"].map(str::to_owned).into();
+        }
+        Some(job)
     }
 
     fn examiner(&self) -> impl FnOnce(Trial) -> Result<Trial, Failure> + Send + use<'a> {
@@ -326,7 +318,8 @@ impl<'a> Campaign for Survey<'a> {
             _ if self.obstacle.is_some() || probe == Probe::Repetition => return Ok(()),
             Ok(trial) => trial,
             Err(_) if interrupt::requested() => return Ok(()),
-            Err(failure) if self.space.abilities().repeats_exactly => return Err(failure),
+            // A second try would fail in the same way.
+            Err(failure) if self.space.world.repeats_exactly() => return Err(failure),
             // One cluster in many fails to start, which must not cost a night's search.
             Err(failure @ Failure::Harness(_)) if job.label == 0 && !interrupt::requested() => {
                 tracing::warn!("the first cluster could not be run, and is tried again: {failure}");

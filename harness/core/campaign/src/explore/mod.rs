@@ -8,7 +8,7 @@
 //!    [Feedback](feedback) gives more runs to what the code has seldom reached.
 //! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
 //!
-//! Nothing here knows a particular system or bug.
+//! Nothing here knows a particular system or bug. The lengths, rates and tries that fit a world are its [effort].
 
 mod actions;
 mod announcer;
@@ -20,6 +20,7 @@ mod coverage;
 mod defects;
 mod discovery;
 mod drawn_test;
+mod effort;
 mod fallback;
 mod feedback;
 mod front_ends;
@@ -54,10 +55,9 @@ use corpus::Corpus;
 pub use fallback::Obstacle;
 pub use front_ends::AsPrograms;
 use front_ends::FrontEnds;
-use grudge_lab::{Budget, Folders, Lab};
+use grudge_lab::{Budget, Folders, Lab, World};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::{interrupt, program};
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::store;
 use jiff::Timestamp;
 use measure::{MissedElection, Survey};
@@ -72,8 +72,6 @@ pub use space::{LeftOut, SearchRequest};
 use super::suite::shard::Shard;
 use super::symptom::Symptom;
 
-/// A costly run takes at most one in so many parts of the budget, so that even a short search has several in a row.
-const LONGEST_RUN_PART: u32 = 4;
 /// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
 const SHRINKING_PART: u32 = 3;
 /// The number of a shard changes the bits of the seed from this one on, so that it repeats no shard of another night.
@@ -81,7 +79,7 @@ const SHARD_SEED_SHIFT: u32 = 40;
 
 /// The settings of a search.
 pub struct Exploration<'a> {
-    pub backend: BackendKind,
+    pub world: World,
     /// Set if the caller has another world for a system that does not work in this one.
     pub has_fallback: bool,
     /// The request for the [programs](front_ends) of a system that is searched as state machines.
@@ -152,13 +150,13 @@ impl Exploration<'_> {
         let started = Timestamp::now();
         let seed = request.base.seed;
 
-        let space = match SearchSpace::new(self.for_own_shard(request), self.backend) {
+        let space = match SearchSpace::new(self.for_own_shard(request), self.world) {
             Err(refusal) if self.has_fallback => {
                 return Ok(SearchEnd::Obstacle { obstacle: Obstacle::new(&refusal.to_string()), took: Duration::ZERO });
             }
             space => space?,
         };
-        install(&space)?;
+        self.world.install(&space.system)?;
 
         let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
         if let Some(reason) = &not_simulated {
@@ -175,7 +173,7 @@ impl Exploration<'_> {
         let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
 
-        let mut lab = Lab::new(self.backend, self.jobs, Folders::Temporary(family));
+        let mut lab = Lab::new(self.world, self.jobs, Folders::Temporary(family));
         let earlier = Earlier { corpus, corpus_file, obstacle };
         let searched = match self.search(space, earlier, &mut lab, &folder, began)? {
             Ok(searched) => searched,
@@ -191,7 +189,7 @@ impl Exploration<'_> {
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
-        let mut defects = defects::of(discoveries, self, &mut lab, &folder, Budget::of(time))?;
+        let mut defects = defects::of(discoveries, self, &planner.space.effort, &mut lab, &folder, Budget::of(time))?;
 
         let mut front_ends = searched.front_ends;
         defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
@@ -199,7 +197,7 @@ impl Exploration<'_> {
 
         let mut report = SearchReport {
             system: planner.space.base().system.to_string(),
-            simulated: lab.abilities().repeats_exactly,
+            simulated: self.world.repeats_exactly(),
             not_simulated,
             real_tries: searched.real_tries,
             shard: self.shard,
@@ -282,7 +280,7 @@ impl Exploration<'_> {
         space.require_faults()?;
 
         let without = self.switched_off(&space);
-        let planner = Planner::new(space, log, corpus, &without, self.budget / LONGEST_RUN_PART, self.own_shard());
+        let planner = Planner::new(space, log, corpus, &without, self.budget, self.own_shard());
         let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
         search.learn_from_survey(runs)?;
         if let Some(failure) = failure {
@@ -320,18 +318,8 @@ impl Exploration<'_> {
         self.shrink.unwrap_or(self.budget / SHRINKING_PART)
     }
 
-    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it, and so do
-    /// all worlds of programs.
+    /// Returns the name of the folder with all searches of a system, and their corpus. Releases share it.
     fn name(&self, space: &SearchSpace) -> String {
-        let prefix = if space.abilities().runs_programs { "" } else { space.backend.folder_prefix() };
-        format!("explore-{prefix}{}", space.system.name)
+        format!("explore-{}{}", self.world.system_prefix(), space.system.name)
     }
-}
-
-fn install(space: &SearchSpace) -> Result<(), Failure> {
-    if space.abilities().runs_programs {
-        space.system.install()?;
-        space.system.installed()?;
-    }
-    Ok(())
 }

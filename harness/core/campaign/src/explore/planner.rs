@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use grudge_checkers::history::Kind;
-use grudge_lab::Abilities;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues, Occasion};
@@ -35,15 +34,6 @@ use super::tour_point::TourFaults;
 use super::workload_choice::WorkloadChoice;
 use crate::suite::shard::Shard;
 
-/// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
-const RECOVERIES: u32 = 20;
-/// The limits of a simulated run's length, however fast or slowly its system recovers.
-const SIMULATED_LENGTHS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(60)];
-/// The same for a real run. Its cluster takes seconds to start, which should be the smaller part of its time.
-const REAL_LENGTHS: [Duration; 2] = [Duration::from_secs(25), Duration::from_secs(60)];
-/// Simulated programs cost by their operations, so a run ends after about so many, but not before so many recoveries.
-const OPERATIONS_OF_PROGRAMS: f64 = 800.0;
-const MIN_RECOVERIES: u32 = 6;
 /// A crash can lose only what was done just before it, and the next write of a key hides that. At this rate, some twenty
 /// operations fall into the time for which a call is held.
 const MIN_RATE_AT_CRASH_POINTS: f64 = 70.0;
@@ -135,8 +125,8 @@ pub(super) struct Planner {
     pub(super) tour: Tour,
     /// The number of tests since the last one of the tour.
     since_tour: u32,
-    /// The limit for the length of a run.
-    longest: Duration,
+    /// The time limit of the search.
+    budget: Duration,
     /// The tests that come before all others, the first one last: those that failed in earlier searches, the first scouts,
     /// and rehearsals.
     prepared: Vec<TestSpec>,
@@ -148,20 +138,18 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Creates a planner whose runs on real processes take no longer than `longest`, unless the user says so.
+    /// Creates a planner for a search with this time limit.
     pub(super) fn new(
         space: SearchSpace,
         log: MeasurementLog,
         corpus: Corpus,
         without: &[Mechanism],
-        longest: Duration,
+        budget: Duration,
         shard: Shard,
     ) -> Planner {
-        let Abilities { repeats_exactly, runs_programs, .. } = space.abilities();
-        let longest = if repeats_exactly { Duration::MAX } else { Duration::from_secs(longest.as_secs().max(1)) };
-
         let mut cues = Cues::default();
-        if runs_programs && space.fewest_nodes() > 1 && !without.contains(&Mechanism::Cues) {
+        let has_connections = space.fewest_nodes() > 1 && space.world.can_observe(Observation::Connection);
+        if has_connections && !without.contains(&Mechanism::Cues) {
             // No run records connections, but a node that comes back has to make them.
             cues.learn(Occasion::Restart, [&Cue::Observed(Observation::Connection)]);
         }
@@ -201,7 +189,7 @@ impl Planner {
             functions: Functions::default(),
             tour: Tour::new(TourFaults { crashes, errors, has_quorums, effects }, shard, corpus.tour.clone()),
             since_tour: TESTS_BETWEEN_LATER_LEGS,
-            longest: space.given_time().unwrap_or(longest),
+            budget,
             rng,
             without: without.to_vec(),
             space,
@@ -215,11 +203,13 @@ impl Planner {
         !self.without.contains(&mechanism)
     }
 
-    /// Returns the reason why a search of programs has no crash points, unless the user has switched them off.
+    /// Returns the reason why the search has no crash points, unless its world or its user rules them out.
     pub(super) fn missing_crash_points(&self) -> Option<LeftOut> {
-        let why = if !self.space.abilities().runs_programs || !has_in_tour(Mechanism::CrashPoints, &self.without) {
+        if !self.space.world.can_record_files() || !has_in_tour(Mechanism::CrashPoints, &self.without) {
             return None;
-        } else if self.space.crashes_at_calls().is_empty() {
+        }
+
+        let why = if self.space.crashes_at_calls().is_empty() {
             "they need the fault `kill` or `power` without a target"
         } else if !self.tour.has_calls() {
             "no call on files was seen twice; on real processes, seeing them needs FUSE"
@@ -231,14 +221,11 @@ impl Planner {
 
     /// Returns the reason why a search of programs knows no function, unless the user has switched that off.
     pub(super) fn missing_functions(&self) -> Option<LeftOut> {
-        let why = match self.space.abilities() {
-            _ if !self.uses(Mechanism::Feedback) || !self.functions.is_empty() => return None,
-            Abilities { runs_programs: false, .. } => return None,
-            Abilities { repeats_exactly: false, .. } => "they are seen only in simulation",
-            _ => {
-                "the server is interpreted, started by `ld.so`, or both static and stripped, or its runs with breakpoints have failed"
-            }
-        };
+        if !self.uses(Mechanism::Feedback) || !self.functions.is_empty() {
+            return None;
+        }
+
+        let why = self.space.world.why_no_functions()?;
         Some(LeftOut { what: vec!["functions".to_owned()], why: why.to_owned() })
     }
 
@@ -258,9 +245,9 @@ impl Planner {
         TimeScale { snapshot_every: self.snapshots.of(spec).or(usual.snapshot_every), ..usual }
     }
 
-    /// Corrects the system's times by those of a run. Where runs are cheap, enough of them have measured it.
+    /// Corrects the system's times by those of a run.
     pub(super) fn correct_times(&mut self, recoveries: &[Recovery]) {
-        if self.space.abilities().is_cheap {
+        if !self.space.effort.refines_measurements {
             return;
         }
 
@@ -286,8 +273,14 @@ impl Planner {
         for mut seen in std::mem::take(&mut essence.sightings) {
             if seen.place.is_call() {
                 // Its steps may name nodes that the smallest cluster lacks.
-                seen.approach.take_if(|_| settings != smallest);
-                seen.prelude.take_if(|_| seen.approach.is_none() || !self.space.abilities().repeats_exactly);
+                if settings != smallest {
+                    seen.approach = None;
+                }
+
+                // The earlier steps lead to the same state again only if their run repeats.
+                if seen.approach.is_none() || !self.space.world.repeats_exactly() {
+                    seen.prelude = None;
+                }
                 self.tour.learn(seen, &smallest);
             } else if !detects_failures(&essence.spec) {
                 self.tour.learn(seen, &settings);
@@ -354,7 +347,7 @@ impl Planner {
     /// Adds the measurements, and how far the tour has got, to the corpus, for the next search.
     pub(super) fn update_corpus(&mut self) {
         self.corpus.tour.extend(self.tour.attempts());
-        if !self.space.abilities().is_cheap {
+        if self.space.effort.refines_measurements {
             self.corpus.keep_measurements(&self.space, self.log.medians());
         }
     }
@@ -456,25 +449,23 @@ impl Planner {
 
     /// Returns the length of a run with episodes.
     fn length(&self, spec: &TestSpec) -> Duration {
-        let [shortest, most] = if self.space.abilities().repeats_exactly { SIMULATED_LENGTHS } else { REAL_LENGTHS };
-        let length = (RECOVERIES * self.scale().recovery()).clamp(shortest, most);
-        self.space.given_time().unwrap_or(Duration::from_secs(length.as_secs()).min(self.longest(spec)))
+        if let Some(given) = self.space.given_time() {
+            return given;
+        }
+        self.space.effort.usual_length(self.scale().recovery()).min(self.longest(spec))
     }
 
     /// Returns the limit for the length of any run.
     fn longest(&self, spec: &TestSpec) -> Duration {
-        if self.space.given_time().is_some() || !self.space.abilities().simulates_programs() {
-            return self.longest;
+        if let Some(given) = self.space.given_time() {
+            return given;
         }
-
-        let affordable = spec.rate.map_or(0.0, |rate| OPERATIONS_OF_PROGRAMS / rate);
-        Duration::from_secs(affordable.max((MIN_RECOVERIES * self.scale().recovery()).as_secs_f64()).ceil() as u64)
+        self.space.effort.longest(spec.rate, self.scale().recovery(), self.budget)
     }
 
     /// Draws a test with the settings of a lead, in which its episode recurs among new ones.
     fn follow_lead(&mut self) -> Option<TestSpec> {
-        // State machines gain nothing by leads (docs/figures.md).
-        let has_leads = self.space.abilities().runs_programs && self.uses(Mechanism::Feedback);
+        let has_leads = self.space.effort.follows_leads && self.uses(Mechanism::Feedback);
         if !has_leads || !self.uses(Mechanism::Episodes) || !LEAD.draw(&mut self.rng) {
             return None;
         }
@@ -483,7 +474,10 @@ impl Planner {
         let fits = |lead: &Lead| lead.settings.fits(space) && space.allows_script(&lead.episode);
 
         let Lead { settings, episode, .. } = self.feedback.choose(fits)?;
-        let spec = Some(self.test_with(&settings)).filter(|spec| !detects_failures(spec))?;
+        let spec = self.test_with(&settings);
+        if detects_failures(&spec) {
+            return None;
+        }
 
         Some(self.fill(spec, |palette, rng| match !episode.is_empty() && EPISODE_OF_LEAD.draw(rng) {
             true => episode.clone(),
@@ -538,7 +532,7 @@ impl Planner {
 
     /// Gives a test the random faults of `grudge test`.
     fn with_usual_faults(&self, spec: TestSpec) -> TestSpec {
-        let all = FaultSet::All.choices_of(self.space.backend, &self.space.base().system).into_iter();
+        let all = self.space.world.faults(&FaultSet::All, &self.space.base().system).into_iter();
         let at_moments = all.filter(|selector| match selector {
             FaultSelector::AtFailpoint(kind, _) => {
                 self.uses(Mechanism::Failpoints) && self.space.faults.contains(&FaultSelector::Any(*kind))
@@ -581,7 +575,7 @@ impl Planner {
 
         let has_disks = self.space.has(FaultKind::Disk) || self.space.has(FaultKind::Power);
         let waits_for_files = self.cues.all().any(|cue| matches!(cue, Cue::File(..)));
-        let record_files = spec.record_files || self.space.abilities().runs_programs && (has_disks || waits_for_files);
+        let record_files = spec.record_files || self.space.world.can_record_files() && (has_disks || waits_for_files);
         TestSpec { script, record_files, ..spec }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use grudge_lab::{Abilities, Job};
+use grudge_lab::Job;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
 
@@ -16,10 +16,20 @@ use super::tour::Visit;
 
 /// The most tests that are drawn ahead, and so the most simulations at a time.
 const MAX_AHEAD: usize = 32;
-/// The first runs of programs teach the most, so only so many are drawn ahead at first, and one more for every so many
-/// that have ended.
+/// A lookahead that grows begins with so many tests, and has one more for every so many that have ended.
 const FIRST_AHEAD: usize = 3;
 const RUNS_PER_FURTHER_TEST: usize = 4;
+
+/// The way in which tests are drawn before their runs can begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lookahead {
+    /// Each is drawn only when it begins, with all that is known by then.
+    None,
+    /// Few at first, since the first runs teach the most.
+    Growing,
+    /// Many at once when all earlier ones have ended. They share one copy of the knowledge.
+    Batches,
+}
 
 /// What the search knew when it drew a test. Its run is examined by that.
 pub(super) struct Knowledge {
@@ -45,19 +55,17 @@ impl Queue {
     /// Draws the tests that are due at the beginning, or after a run has been learned from.
     pub(super) fn refill(&mut self, planner: &mut Planner) {
         let ended = self.drawn - self.open.len();
-        let wanted = match planner.space.abilities() {
-            Abilities { repeats_exactly: false, .. } => 0,
-            Abilities { is_cheap: false, .. } => MAX_AHEAD.min(FIRST_AHEAD + ended / RUNS_PER_FURTHER_TEST),
-            // Cheap tests are drawn in batches, which share one copy of the knowledge.
-            _ if self.open.is_empty() => MAX_AHEAD,
-            _ => 0,
+        let wanted = match planner.space.effort.lookahead {
+            Lookahead::Growing => MAX_AHEAD.min(FIRST_AHEAD + ended / RUNS_PER_FURTHER_TEST),
+            Lookahead::Batches if self.open.is_empty() => MAX_AHEAD,
+            Lookahead::Batches | Lookahead::None => 0,
         };
         self.draw(wanted.saturating_sub(self.open.len()), planner);
     }
 
-    /// Hands out the next test. One for real processes is drawn only now, with all that is known by then.
+    /// Hands out the next test.
     pub(super) fn pop(&mut self, planner: &mut Planner) -> Option<(Job, Arc<Knowledge>)> {
-        if !planner.space.abilities().repeats_exactly {
+        if planner.space.effort.lookahead == Lookahead::None {
             self.draw(1, planner);
         }
         self.waiting.pop_front()

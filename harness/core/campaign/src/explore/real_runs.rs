@@ -11,10 +11,8 @@ use crate::symptom::Symptom;
 /// The runs of a test. They take place side by side, as far as the machine carries them.
 const TRIES: u32 = 3;
 
-/// Returns how often a test shows its symptom on the real counterpart of a lab. Returns none if there is no such
-/// counterpart, or if no run was checked in the time.
-pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &Lab, budget: Budget) -> Option<Tries> {
-    let lab = &mut lab.real_counterpart()?;
+/// Returns how often a test shows its symptom in a lab of real processes; none if no run was checked in the time.
+pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &mut Lab, budget: Budget) -> Option<Tries> {
     let goal = &Goal::Symptom(symptom.clone());
 
     let test = adapted(TestSpec { record_files: false, ..test.clone() });

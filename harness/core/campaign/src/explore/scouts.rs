@@ -162,7 +162,7 @@ mod tests {
             faults: None,
             overrides,
         };
-        SearchSpace::new(request, BackendKind::Processes).expect("etcd can be searched")
+        SearchSpace::new(request, BackendKind::Processes.into()).expect("etcd can be searched")
     }
 
     fn depositions(space: &SearchSpace, election: f64) -> TestSpec {

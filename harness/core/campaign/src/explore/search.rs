@@ -18,6 +18,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store;
 
 use super::announcer::Announcer;
+use super::circumstances::Circumstances;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
 use super::fallback::{self, Halts, Obstacle};
@@ -27,7 +28,6 @@ use super::queue::{Knowledge, Queue};
 use super::real_try::RealTry;
 use super::recording::{Essence, Recording};
 use super::{Exploration, Progress};
-use crate::symptom::Symptom;
 
 /// The search ends when so many more tests have failed to start than have been run. A few that fail at its
 /// beginning say nothing about the rest.
@@ -106,7 +106,7 @@ impl<'a> Search<'a> {
     pub(super) fn run(&mut self, lab: &mut Lab, runs: u64) -> Result<(), Failure> {
         self.queue.set_limit(self.settings.runs.map_or(runs, |limit| limit.min(runs)));
         self.queue.refill(&mut self.planner);
-        let budget = self.budget;
+        let budget = self.budget.firm();
         lab.run(self, budget)
     }
 
@@ -220,16 +220,16 @@ impl<'a> Search<'a> {
         self.coverage.add(&essence, is_new);
         self.keep_if_new_doubt(&mut essence);
 
-        let runs_programs = self.planner.space.abilities().runs_programs;
-        let explains = |discovery: &Discovery, symptom: &Symptom| {
-            symptom.is_among(&discovery.symptoms)
-                && (!runs_programs || discovery.circumstances.may_explain(&essence.circumstances))
-        };
+        if !self.planner.space.effort.tells_circumstances_apart {
+            essence.circumstances = Circumstances::default();
+        }
 
-        let is_known = |symptom: &&Symptom| self.discoveries.iter().any(|discovery| explains(discovery, symptom));
-        let new: Vec<_> = essence.symptoms.iter().filter(|symptom| !is_known(symptom)).cloned().collect();
+        let mut new = essence.symptoms.clone();
+        new.retain(|symptom| !self.discoveries.iter().any(|known| known.explains(symptom, &essence.circumstances)));
 
-        if let Some(failed) = essence.trial.take().filter(|_| !new.is_empty()) {
+        if let Some(failed) = essence.trial.take()
+            && !new.is_empty()
+        {
             let run = failed.keep(self.store)?;
             (self.settings.on_progress)(Progress::Kept { run: &store::relative(run.folder.path()) });
 
@@ -237,7 +237,8 @@ impl<'a> Search<'a> {
             self.save_corpus()?;
             self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
         } else if let Some(symptom) = essence.symptoms.first()
-            && let Some(discovery) = self.discoveries.iter_mut().find(|discovery| explains(discovery, symptom))
+            && let Some(discovery) =
+                self.discoveries.iter_mut().find(|known| known.explains(symptom, &essence.circumstances))
         {
             discovery.runs += 1;
         }
@@ -330,7 +331,7 @@ impl<'a> Campaign for Search<'a> {
             Err(failure) => self.fail(&job.spec, failure)?,
         }
 
-        if !self.is_over() {
+        if !self.is_over() && self.budget.fits(Duration::ZERO) {
             self.queue.refill(&mut self.planner);
         }
         Ok(())
@@ -339,9 +340,6 @@ impl<'a> Campaign for Search<'a> {
     fn is_over(&self) -> bool {
         let has_found_enough = !self.discoveries.is_empty()
             && (self.settings.until_failure || !self.with_discoveries.fits(Duration::ZERO));
-
-        // How long simulated programs will take is not known beforehand, so their last runs are given up.
-        let is_late = self.planner.space.abilities().simulates_programs() && !self.budget.fits(Duration::ZERO);
-        has_found_enough || is_late || self.halts.ends_simulation()
+        has_found_enough || self.halts.ends_simulation()
     }
 }

@@ -1,16 +1,17 @@
 //! The space of a search: the workloads, faults and settings that it chooses from.
 
 use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_lab::Abilities;
+use grudge_lab::World;
+use grudge_testbed::cluster::Observation;
 use grudge_testbed::cluster::maelstrom::MessageEffect;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::targets::KnownRoles;
-use grudge_testbed::fault::{BackendKind, Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use grudge_testbed::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
 use grudge_testbed::nemesis::episodes::cues::Cues;
 use grudge_testbed::nemesis::episodes::{ErrorForm, Palette, Tempo, TimeScale, log_uniform};
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step};
@@ -25,6 +26,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::chance::Chance;
+use super::effort::Effort;
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
 const MAIN_WORKLOADS: [&str; 3] = ["set", "set-eventual", "reconfig"];
@@ -40,19 +42,11 @@ const NAMED_ONLY: [FaultKind; 4] = [FaultKind::Wipe, FaultKind::File, FaultKind:
 /// The sizes of clusters with their weights. Most defects need only three nodes, and show soonest with them.
 const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 
-/// Operations a second, with their weights. A simulation costs by its operations, so each of its ranges gets about
-/// the same processor time.
-const CHEAP_RATES: &[(Range<u64>, u32)] = &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)];
-/// The same for costly runs, which a low rate would not make any cheaper.
-const COSTLY_RATES: &[(Range<u64>, u32)] = &[(15..45, 12), (45..135, 4), (135..400, 1)];
-/// The same for cheap runs of a whole API, which has far more kinds of requests to combine.
-const API_RATES: &[(Range<u64>, u32)] = &[(45..135, 2), (135..400, 1)];
-/// The rate of simulated programs whose test has no limit. They compute in no time, so nothing else would slow them.
+/// The rate of a test that has no limit, where operations are costly. They may take no time in their world, so nothing
+/// else would slow them.
 const RATE_WITHOUT_LIMIT: f64 = 200.0;
-/// A system whose elections take longer gets lower rates in simulation, so that a fault costs as many operations.
+/// A system whose elections take longer may get lower rates, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
-/// Its rates are at most so many times lower, since operations still have to meet.
-const MAX_SLOWDOWN: f64 = 2.0;
 
 /// The workers of each node. With more than one, a node has work while one of them waits for a timeout.
 const WORKERS_PER_NODE: RangeInclusive<u64> = 2..=7;
@@ -134,7 +128,10 @@ pub(super) struct SearchSpace {
     /// The rate of the request, before it was fitted to the world.
     pub(super) requested_rate: Option<f64>,
     pub(super) system: System,
-    pub(super) backend: BackendKind,
+    pub(super) world: World,
+    pub(super) effort: Effort,
+    /// Set if every run records its calls on files, whatever the user has asked for.
+    pub(super) always_records_files: bool,
     pub(super) workloads: Vec<String>,
     pub(super) faults: Vec<FaultSelector>,
     /// Set if partitions were asked for, and can also cut off the clients. A single node has no others.
@@ -147,12 +144,10 @@ pub(super) struct SearchSpace {
 }
 
 impl SearchRequest {
-    fn fit_to_simulated_programs(&mut self, backend: BackendKind) {
-        // All runs record their calls on files, so that a test of the corpus gives the same run again.
-        self.base.record_files = true;
-
+    /// Gives it the usual rate of a world, unless the user has chosen one.
+    fn moderate_rate(&mut self, world: World) {
         if !self.is_fixed {
-            self.base.rate = TestSpec::usual(self.base.system.clone(), None, 0, backend).rate;
+            self.base.rate = world.usual_test(self.base.system.clone(), None, 0).rate;
             self.overrides.apply_to(&mut self.base);
         }
         self.base.rate.get_or_insert(RATE_WITHOUT_LIMIT);
@@ -160,19 +155,24 @@ impl SearchRequest {
 }
 
 impl SearchSpace {
-    pub(super) fn new(mut request: SearchRequest, backend: BackendKind) -> Result<SearchSpace, Failure> {
+    pub(super) fn new(mut request: SearchRequest, world: World) -> Result<SearchSpace, Failure> {
         request.base.script.clear();
         request.base.faults.clear();
         request.base.first_leader = None;
         // A drawn script is longer than its run on purpose, and may wait for cues that do not come.
         request.base.overtime.get_or_insert_default();
 
+        // Recording may change a run, and a test of the corpus has to give the same run again where it can.
+        let always_records_files = world.repeats_exactly() && world.can_record_files();
+        request.base.record_files |= always_records_files;
+
+        let effort = Effort::new(world.cost(), world.repeats_exactly());
         let requested_rate = request.base.rate;
-        if Abilities::of(backend).simulates_programs() {
-            request.fit_to_simulated_programs(backend);
+        if effort.limits_operations() {
+            request.moderate_rate(world);
         }
 
-        let (system, _) = request.base.resolve(backend)?;
+        let (system, _) = request.base.resolve(world.backend())?;
         let mut space = SearchSpace {
             nodes: node_counts(&request, &system),
             parameters: if request.is_fixed { BTreeMap::new() } else { system.explored_parameters() },
@@ -181,7 +181,9 @@ impl SearchSpace {
             request,
             requested_rate,
             system,
-            backend,
+            world,
+            effort,
+            always_records_files,
             workloads: Vec::new(),
             faults: Vec::new(),
             may_cut_clients: false,
@@ -192,12 +194,8 @@ impl SearchSpace {
         space.choose_faults()?;
 
         // An option that no run could have is refused now, and not by each run.
-        space.with_overrides(space.plain_test()).resolved()?.workload_for(backend)?;
+        world.workload(&space.with_overrides(space.plain_test()))?;
         Ok(space)
-    }
-
-    pub(super) fn abilities(&self) -> Abilities {
-        Abilities::of(self.backend)
     }
 
     fn choose_workloads(&mut self) -> Result<(), Failure> {
@@ -215,7 +213,7 @@ impl SearchSpace {
         let supported = system.client_binding().workloads();
         let lacking = system.lacking_extensions(self.request.file.as_deref())?;
 
-        let named = self.request.faults.iter().flat_map(|set| set.choices_of(self.backend, &base.system));
+        let named = self.request.faults.iter().flat_map(|set| self.world.faults(set, &base.system));
         let named: Vec<Fault> = named.map(|selector| selector.example()).collect();
 
         let mut broken = Vec::new();
@@ -229,12 +227,16 @@ impl SearchSpace {
                 Demand::Impossible => false,
             };
             let spec = TestSpec { workload: info.name.to_owned(), ..base.clone() };
-            match is_promised {
-                _ if lacking.contains(&info.name) => undeclared.push(spec.workload),
-                false => broken.push(spec.workload),
-                true if named.iter().any(|fault| fault.disturbs(info.name, self.backend)) => unfit.push(spec.workload),
-                true if spec.workload_over(system.client_binding()).is_err() => unfit.push(spec.workload),
-                true => self.workloads.push(spec.workload),
+            let is_disturbed = named.iter().any(|fault| fault.disturbs(info.name, self.world.backend()));
+
+            if lacking.contains(&info.name) {
+                undeclared.push(spec.workload);
+            } else if !is_promised {
+                broken.push(spec.workload);
+            } else if is_disturbed || spec.workload_over(system.client_binding()).is_err() {
+                unfit.push(spec.workload);
+            } else {
+                self.workloads.push(spec.workload);
             }
         }
 
@@ -250,13 +252,14 @@ impl SearchSpace {
     }
 
     fn choose_faults(&mut self) -> Result<(), Failure> {
-        let named = self.request.faults.as_ref().map(|set| set.choices_of(self.backend, &self.request.base.system));
+        let named = self.request.faults.as_ref().map(|set| self.world.faults(set, &self.request.base.system));
         if let Some(named) = &named {
             let spec = TestSpec { faults: named.clone(), nodes: self.fewest_nodes(), ..self.request.base.clone() };
-            spec.resolved()?.workload_for(self.backend)?;
+            self.world.workload(&spec)?;
         }
 
-        let has_client_links = self.abilities().runs_programs && !self.system.is_maelstrom();
+        let cut_of_clients = PartitionFault(PartitionShape::LeaderFromClients).into();
+        let has_client_links = self.world.can_inject(&cut_of_clients) && !self.system.is_maelstrom();
 
         // Episodes choose their own moments, so only the kind of `kill@point` counts.
         let is_named = named.is_some();
@@ -279,7 +282,7 @@ impl SearchSpace {
                 FaultKind::ALL.iter().copied().filter(|kind| !tolerated.contains(kind)).collect();
             self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
 
-            let is_unused = |kind: &&FaultKind| kind.supports(self.backend) && !self.has(**kind);
+            let is_unused = |kind: &&FaultKind| kind.supports(self.world.backend()) && !self.has(**kind);
             let unused = NAMED_ONLY.iter().filter(is_unused).map(ToString::to_string).collect();
             self.leave_out(unused, "they destroy data or change the members, so --faults has to name them");
         }
@@ -294,12 +297,13 @@ impl SearchSpace {
             (FaultKind::Preempt, true),
             (FaultKind::Upgrade, system.upgrade.is_some()),
             (FaultKind::Downgrade, system.downgrade.is_some()),
-            // A program may not survive it, but a state machine that can change its members must.
-            (FaultKind::Member, system.membership.is_some() && !self.abilities().runs_programs),
-            (FaultKind::Restore, system.backup.is_some() && !self.abilities().runs_programs),
+            // A program may not survive these, but a system must where a usual test has them.
+            (FaultKind::Member, system.membership.is_some() && FaultKind::Member.is_default(self.world.backend())),
+            (FaultKind::Restore, system.backup.is_some() && FaultKind::Restore.is_default(self.world.backend())),
         ];
-        let further = further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.backend));
-        let all = FaultSet::All.choices_of(self.backend, &self.request.base.system).into_iter();
+        let further =
+            further.into_iter().filter(|(kind, is_declared)| *is_declared && kind.supports(self.world.backend()));
+        let all = self.world.faults(&FaultSet::All, &self.request.base.system).into_iter();
         let usual = all.filter(|selector| matches!(selector, FaultSelector::Any(_)));
         usual.chain(further.map(|(kind, _)| FaultSelector::Any(kind))).collect()
     }
@@ -364,9 +368,10 @@ impl SearchSpace {
 
     /// Returns the kinds of crashes that may hit any node at a call on its files.
     pub(super) fn crashes_at_calls(&self) -> Vec<FaultKind> {
-        let is_possible =
-            |kind: &FaultKind| self.abilities().runs_programs && self.faults.contains(&FaultSelector::Any(*kind));
-        FaultKind::CRASHES.into_iter().filter(is_possible).collect()
+        if !self.world.can_record_files() {
+            return Vec::new();
+        }
+        FaultKind::CRASHES.into_iter().filter(|kind| self.faults.contains(&FaultSelector::Any(*kind))).collect()
     }
 
     /// Returns the ways in which a call on files may fail.
@@ -381,8 +386,9 @@ impl SearchSpace {
 
     /// Returns what may happen to the messages of any type.
     pub(super) fn message_effects(&self) -> Vec<MessageEffect> {
-        // The faults of packets do all of this to the messages of state machines, only not by their type.
-        let has_all = !self.abilities().runs_programs && self.faults.contains(&FaultSelector::Any(FaultKind::Packets));
+        // In a world that sees each message, the faults of packets do all of this to them, only not by their type.
+        let has_all = self.faults.contains(&FaultSelector::Any(FaultKind::Packets))
+            && self.world.can_observe(Observation::Sent(String::new()));
 
         let is_meant = |effect: MessageEffect, selector: &FaultSelector| match selector {
             // Maelstrom makes no duplicates, so a program need not expect them.
@@ -440,7 +446,7 @@ impl SearchSpace {
             may_cut_clients: self.may_cut_clients,
             nodes: spec.nodes,
             roles,
-            backend: self.backend,
+            backend: self.world.backend(),
             scale,
             tempo: Tempo::Slow,
             cues,
@@ -454,13 +460,10 @@ impl SearchSpace {
             return self.with_overrides(spec);
         }
 
-        // A script prolongs a run of programs, but not for a hold that is as long as the whole `time`.
-        let longest_hold = spec.script.iter().filter_map(|step| step.hold).max().unwrap_or_default();
-        let least = if self.abilities().runs_programs { longest_hold } else { estimate };
-
-        let seconds = |time: Duration| milliseconds(1_000 * (time.as_secs() + 2));
-        let overtime = Some(seconds(estimate) * MAX_PROLONGATION);
-        self.with_overrides(TestSpec { time: seconds(least.max(estimate / 4)), overtime, ..spec })
+        let least = self.world.time_for_script(&spec.script, estimate);
+        let time = with_margin(least.max(estimate / 4));
+        let overtime = Some(with_margin(estimate) * MAX_PROLONGATION);
+        self.with_overrides(TestSpec { time, overtime, ..spec })
     }
 
     /// Returns a hash of the system's description, with its release.
@@ -570,9 +573,9 @@ impl SearchSpace {
         self.with_overrides(spec)
     }
 
-    /// Returns true if spare workers may show more. Cheap runs are so many that they meet any moment by chance.
+    /// Returns true if spare workers may show more.
     pub(super) fn can_use_spare_workers(&self, spec: &TestSpec) -> bool {
-        !self.is_fixed() && !self.abilities().is_cheap && spec.workload == REGISTER_WORKLOAD && spec.nodes > 1
+        !self.is_fixed() && self.effort.has_spare_workers && spec.workload == REGISTER_WORKLOAD && spec.nodes > 1
     }
 
     /// Gives a test so many workers that some stay free while the others wait for a leader that is cut off. Only those
@@ -603,17 +606,13 @@ impl SearchSpace {
     }
 
     fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
-        let is_cheap = self.abilities().is_cheap;
-        let ranges = match is_cheap {
-            true if self.api_workload().is_some_and(|info| info.name == workload) => API_RATES,
-            true => CHEAP_RATES,
-            false => COSTLY_RATES,
-        };
+        let is_of_api = self.api_workload().is_some_and(|info| info.name == workload);
+        let ranges = if is_of_api { self.effort.api_rates } else { self.effort.rates };
         let (range, _) = ranges.choose_weighted(rng, |(_, weight)| *weight).expect("there are rates");
         let rate = log_uniform(rng, range.start, range.end) as f64;
 
-        let slowness = if is_cheap { scale.election.div_duration_f64(BRISK_ELECTION) } else { 1.0 };
-        (rate / slowness.clamp(1.0, MAX_SLOWDOWN)).ceil()
+        let slowness = scale.election.div_duration_f64(BRISK_ELECTION);
+        (rate / slowness.clamp(1.0, self.effort.max_slowdown)).ceil()
     }
 
     /// Gives a test a workload in which no later write hides that one was lost, if the search has such a workload.
@@ -667,6 +666,11 @@ fn node_counts(request: &SearchRequest, system: &System) -> Vec<(usize, u32)> {
 /// Draws a number from a range that is given in this unit. Each order of magnitude is as likely as any other.
 fn draw(range: RangeInclusive<u64>, unit: u64, rng: &mut ChaCha8Rng) -> u64 {
     log_uniform(rng, range.start() * unit, range.end() * unit)
+}
+
+/// Returns a whole number of seconds that is at least one more than a time.
+fn with_margin(time: Duration) -> SignedDuration {
+    milliseconds(1_000 * (time.as_secs() + 2))
 }
 
 fn milliseconds(count: u64) -> SignedDuration {

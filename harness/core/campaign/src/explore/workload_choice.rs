@@ -8,14 +8,8 @@ use super::chance::Chance;
 use super::space::SearchSpace;
 use crate::suite::shard::Shard;
 
-/// Cheap runs that have a main workload. There are enough runs for the rest to go round all others.
-const CHEAP_MAIN_WORKLOAD: Chance = Chance::new(50, 100);
-/// The same for costly runs, of which a search has only a few dozen.
-const COSTLY_MAIN_WORKLOAD: Chance = Chance::new(65, 100);
-/// The same beside crash points and drills, which take most of those runs and mostly have a main workload themselves.
-const MAIN_WORKLOAD_BESIDE_CRASH_POINTS: Chance = Chance::new(25, 100);
-
-/// Those of the other runs that draw from the whole API. Few requests of a server are sent by any other workload.
+/// Those of the runs without a main workload that draw from the whole API. Few requests of a server are sent by
+/// any other workload.
 const API_WORKLOAD: Chance = Chance::new(2, 5);
 
 pub(super) struct WorkloadChoice {
@@ -28,8 +22,7 @@ impl WorkloadChoice {
     pub(super) fn new(space: &SearchSpace, shard: Shard, rng: &mut ChaCha8Rng) -> WorkloadChoice {
         let mut untried = Vec::new();
 
-        // A search with few runs must not leave these to chance.
-        if !space.abilities().is_cheap && !space.is_of_front_ends() && space.workloads.len() > 1 {
+        if space.effort.tries_basic_workloads_first && !space.is_of_front_ends() && space.workloads.len() > 1 {
             untried = space.basic_workloads();
             untried.shuffle(rng);
             untried.extend(space.api_workload().map(|info| info.name.to_owned()));
@@ -46,17 +39,16 @@ impl WorkloadChoice {
         turns: &mut usize,
         rng: &mut ChaCha8Rng,
     ) -> String {
-        let main = match space.abilities().is_cheap {
-            true => CHEAP_MAIN_WORKLOAD,
-            false if has_crash_points => MAIN_WORKLOAD_BESIDE_CRASH_POINTS,
-            false => COSTLY_MAIN_WORKLOAD,
-        };
+        let effort = &space.effort;
+        let main = if has_crash_points { effort.main_workload_beside_crash_points } else { effort.main_workload };
 
         let favourites = if !space.is_of_front_ends() && main.draw(rng) {
             space.main_workloads()
         } else if let Some(untried) = self.untried.pop() {
             vec![untried]
-        } else if let Some(api) = space.api_workload().filter(|_| API_WORKLOAD.draw(rng)) {
+        } else if let Some(api) = space.api_workload()
+            && API_WORKLOAD.draw(rng)
+        {
             vec![api.name.to_owned()]
         } else if !space.is_of_front_ends() && rng.random() {
             space.basic_workloads()

@@ -73,8 +73,8 @@ impl Hunt {
         scenario: &BugScenario,
         on_round: &dyn Fn(u32),
     ) -> Result<BugRow, Failure> {
-        let backend = lab.backend();
-        let spec = |seed| scenario.sim.spec(Some(bug), bug, seed, backend);
+        let world = lab.world();
+        let spec = |seed| scenario.sim.spec(Some(bug), bug, seed, world);
 
         let mut rng = self.rng(Bug::value_variants().iter().take_while(|other| **other != bug).count() as u64);
         let mut rounds = Vec::new();
@@ -102,7 +102,7 @@ impl Hunt {
         rows: &[BugRow],
         scenarios: &[(Bug, BugScenario)],
     ) -> Result<ControlRow, Failure> {
-        let backend = lab.backend();
+        let world = lab.world();
         let begun = Instant::now();
 
         let successful_rounds = rows.iter().flat_map(|row| &row.rounds).filter(|round| round.found.is_some());
@@ -115,7 +115,7 @@ impl Hunt {
 
         for (bug, scenario) in scenarios {
             let first = first_seed(&mut rng);
-            let tests = (first..first + share).map(|seed| scenario.sim.spec(None, *bug, seed, backend));
+            let tests = (first..first + share).map(|seed| scenario.sim.spec(None, *bug, seed, world));
             let HuntRound { found, runs, unknown, .. } = round::until_invalid(lab, tests, Budget::of(self.budget))?;
 
             control.runs += runs;
@@ -135,7 +135,8 @@ impl Hunt {
     }
 }
 
-/// Hunts a bug in one round, with the seeds from `first_seed` on. Returns `None` if Ctrl-C interrupted it.
+/// Hunts a bug in one round of its [real](BugScenario::real) test, with the seeds from `first_seed` on. Returns `None`
+/// if Ctrl-C interrupted it.
 pub fn single_round(
     lab: &mut Lab,
     bug: Bug,
@@ -143,13 +144,13 @@ pub fn single_round(
     first_seed: u64,
     budget: Duration,
 ) -> Result<Option<RealOutcome>, Failure> {
-    let test = match scenario.test_for(lab.abilities()) {
+    let test = match scenario.real() {
         Ok(test) => test,
         Err(because) => return Ok(Some(RealOutcome::Impossible { because: because.to_owned() })),
     };
 
-    let backend = lab.backend();
-    let tests = (first_seed..).map(|seed| test.spec(Some(bug), bug, seed, backend));
+    let world = lab.world();
+    let tests = (first_seed..).map(|seed| test.spec(Some(bug), bug, seed, world));
     let HuntRound { found, runs, seconds, .. } = round::until_invalid(lab, tests, Budget::of(budget).with_first_run())?;
 
     // Ctrl-C reaches the run too, so its result says nothing about the bug.

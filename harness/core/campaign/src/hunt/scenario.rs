@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
-use grudge_lab::Abilities;
+use grudge_lab::World;
 use grudge_nodes::replica::bugs::Bug;
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step};
 use grudge_testbed::spec::{self, Overrides, TestSpec};
 use grudge_testbed::store::table;
-use grudge_testbed::system::SystemRef;
 use serde::Deserialize;
 use toml::Table;
 
@@ -105,11 +103,6 @@ impl BugScenario {
         planted::scenario(bug).expect("every built-in bug has a row in harness/planted")
     }
 
-    /// Returns the test for a lab with these abilities, or the reason why the bug cannot be found there.
-    pub(super) fn test_for(&self, abilities: Abilities) -> Result<&ScenarioTest, &str> {
-        if abilities.runs_programs { self.real() } else { Ok(&self.sim) }
-    }
-
     /// Returns the test on real processes.
     ///
     /// # Errors
@@ -126,10 +119,10 @@ impl BugScenario {
 impl ScenarioTest {
     /// Builds the test, with the bug `on` enabled if given. The system is the one that has the bug `of`.
     #[must_use]
-    pub fn spec(&self, on: Option<Bug>, of: Bug, seed: u64, backend: BackendKind) -> TestSpec {
+    pub fn spec(&self, on: Option<Bug>, of: Bug, seed: u64, world: impl Into<World>) -> TestSpec {
         let faults = match &self.faults {
             _ if !self.script.is_empty() => Vec::new(),
-            None => FaultSet::Usual.choices(backend, SystemRef::from(of.protocol()).replica()),
+            None => world.into().faults(&FaultSet::Usual, &of.protocol().into()),
             Some(faults) => faults.clone(),
         };
 
@@ -165,6 +158,8 @@ impl ScenarioTest {
 mod tests {
     use clap::ValueEnum;
     use grudge_testbed::console::names::value_name;
+    use grudge_testbed::fault::BackendKind;
+    use grudge_testbed::system::SystemRef;
 
     use super::*;
 

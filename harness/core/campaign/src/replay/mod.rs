@@ -13,15 +13,14 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::ValueEnum;
 use grudge_checkers::verdict::Verdict;
-use grudge_lab::{Abilities, Budget, Lab};
+use grudge_lab::{Budget, Lab, World};
 use grudge_reports::{CheckRecord, Results, overall};
 use grudge_run::FinishedRun;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
+use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::schedule::{ReplayTrigger, TargetMode};
-use grudge_testbed::nemesis::{Schedule, Step};
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::RunFolder;
 use jiff::SignedDuration;
@@ -120,12 +119,12 @@ impl StoredRun {
     }
 
     /// Returns the way of replaying that is most likely to repeat this run in such a world.
-    pub fn best_mode(&self, abilities: Abilities) -> ReplayMode {
+    pub fn best_mode(&self, world: World) -> ReplayMode {
         // The author of a script has chosen the triggers that matter.
         let has_played_script =
             !self.spec.script.is_empty() && self.schedule.faults.iter().all(|fault| fault.error.is_none());
 
-        if abilities.repeats_exactly {
+        if world.repeats_exactly() {
             ReplayMode::Time
         } else if has_played_script {
             ReplayMode::Script
@@ -134,14 +133,14 @@ impl StoredRun {
         }
     }
 
-    /// Builds the test that replays this run on that backend.
+    /// Builds the test that replays this run in that world.
     #[must_use]
-    pub fn to_test(&self, by: ReplayMode, backend: BackendKind) -> ReplayTest {
-        let check = |step: &Step| step.fault.check_backend(backend).and_then(|()| step.check_observations(backend));
+    pub fn to_test(&self, by: ReplayMode, world: impl Into<World>) -> ReplayTest {
+        let world = world.into();
         let mut left_out = Vec::new();
         let mut supported = self.schedule.clone();
         for fault in supported.faults.iter_mut().filter(|fault| fault.error.is_none()) {
-            if let Err(reason) = check(&fault.as_drawn()) {
+            if let Err(reason) = world.check_step(&fault.as_drawn()) {
                 left_out.push(format!("at {:?}: {} ({reason})", fault.start_time(), fault.drawn));
                 fault.error = Some(reason);
             }
@@ -156,7 +155,7 @@ impl StoredRun {
                 spec.script = script.steps;
                 spec.time = SignedDuration::try_from(script.time).unwrap_or(spec.time);
             }
-            ReplayMode::Script => spec.script.retain(|step| check(step).is_ok()),
+            ReplayMode::Script => spec.script.retain(|step| world.check_step(step).is_ok()),
         }
         ReplayTest { spec, left_out }
     }
@@ -168,7 +167,7 @@ impl StoredRun {
             return Err(Failure::BadArguments(sentence.to_owned()));
         }
 
-        let ReplayTest { spec, left_out } = self.to_test(by, lab.backend());
+        let ReplayTest { spec, left_out } = self.to_test(by, lab.world());
         for sentence in &left_out {
             tracing::warn!("fault left out: {sentence}");
         }
@@ -181,7 +180,7 @@ impl StoredRun {
         };
 
         // Where runs repeat exactly, the same seed would only be the same run again.
-        let step = u64::from(lab.abilities().repeats_exactly);
+        let step = u64::from(lab.world().repeats_exactly());
         let seeds = (0..u64::from(tries)).map(|number| spec.seed.saturating_add(number * step));
         let tests = seeds.map(|seed| TestSpec { seed, ..spec.clone() });
 
@@ -290,6 +289,7 @@ mod tests {
     use grudge_checkers::history::{Event, History, Process};
     use grudge_checkers::verdict::Witness;
     use grudge_run::sim;
+    use grudge_testbed::fault::BackendKind;
     use grudge_testbed::nemesis::FaultSelector;
     use grudge_testbed::system::SystemRef;
     use jiff::Timestamp;

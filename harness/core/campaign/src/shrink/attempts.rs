@@ -15,7 +15,7 @@ use crate::symptom::{self, Symptom};
 
 /// The seeds with which it is measured how reliably a test fails. They are not those that it was chosen by.
 const FIRST_MEASURING_SEED: u64 = 1_000;
-pub(super) const MEASURING_SEEDS: u32 = 20;
+pub(crate) const MEASURING_SEEDS: u32 = 20;
 
 /// The way in which a run has to fail.
 pub enum Goal {
@@ -108,11 +108,6 @@ impl<'a> Attempts<'a> {
     /// Returns attempts in which each test has all its tries, and every failure counts.
     pub(crate) fn new(lab: &'a mut Lab, goal: &'a Goal, seeds: Seeds, budget: Budget) -> Attempts<'a> {
         Attempts { lab, goal, seeds, cutoff: None, tolerated: None, budget }
-    }
-
-    /// Returns the attempts that measure how a test fares with other seeds than its own.
-    pub(crate) fn with_other_seeds(lab: &'a mut Lab, goal: &'a Goal) -> Attempts<'a> {
-        Attempts::new(lab, goal, Seeds::Measuring { count: MEASURING_SEEDS }, Budget::UNLIMITED)
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {

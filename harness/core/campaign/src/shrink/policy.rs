@@ -1,7 +1,9 @@
-//! All that differs between one shrinking and another. It follows from the abilities of the lab, and from where the
-//! faults of the failed run came from.
+//! All that differs between one shrinking and another. It follows from what a run costs, from whether it repeats
+//! exactly, and from where the faults of the failed run came from.
 
-use grudge_lab::Abilities;
+use std::time::Duration;
+
+use grudge_lab::Cost;
 use grudge_testbed::spec::TestSpec;
 
 use super::attempts::{Cutoff, MEASURING_SEEDS, Seeds};
@@ -10,6 +12,8 @@ use super::passes::{self, Pass};
 use super::undecided::UndecidedRuns;
 use super::{episodes, omissions};
 
+/// A candidate can have dozens of seeds if a short run takes less than this.
+const CHEAP_RUN: Duration = Duration::from_secs(1);
 /// Where runs repeat exactly, it suffices that a candidate fails with one in so many of its seeds.
 const ENOUGH_ONE_IN: u32 = 4;
 /// The further seeds of a candidate in a search, which has to share its time among all its findings.
@@ -66,8 +70,8 @@ pub(super) struct Policy {
 /// What is done with the smallest candidate, which may have failed by luck.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirmation {
-    /// It is run with so many seeds by which it was not chosen. Unless runs are cheap, the time limit ends them.
-    OtherSeeds { count: u32 },
+    /// It is run with so many seeds by which it was not chosen. The time limit ends them unless they `may_overrun` it.
+    OtherSeeds { count: u32, may_overrun: bool },
     /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
     FurtherRuns,
     /// Unless it has failed in every try, its steps are repeated more often.
@@ -75,19 +79,18 @@ pub(super) enum Confirmation {
 }
 
 impl Policy {
-    pub(super) fn new(abilities: Abilities, origin: Origin) -> Policy {
-        let bounded = |tries: u64| tries.min(MAX_TRIES) as u32;
-        match (origin, abilities.repeats_exactly) {
-            (Origin::Test { tries }, true) => Policy::by_seeds(bounded(tries)),
-            (Origin::Test { tries }, false) => Policy::by_one_failure(bounded(tries)),
-            (Origin::Search, true) if !abilities.is_cheap => Policy::by_few_seeds(),
-            (Origin::Search, true) => Policy {
-                trusts_original: true,
-                // The first stage takes one run for each candidate, and so gets through a long script in little time.
-                pruning: &[Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_SEEDS }],
-                ..Policy::by_seeds(SEEDS_IN_A_SEARCH)
+    pub(super) fn new(cost: Cost, repeats_exactly: bool, origin: Origin) -> Policy {
+        let is_cheap = cost.of_short_run() < CHEAP_RUN;
+
+        match origin {
+            Origin::Test { tries } if repeats_exactly => Policy {
+                confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: is_cheap },
+                ..Policy::by_seeds(bounded(tries))
             },
-            (Origin::Search, false) => Policy::by_comparison(),
+            Origin::Test { tries } => Policy::by_one_failure(bounded(tries)),
+            Origin::Search if !repeats_exactly => Policy::by_comparison(),
+            Origin::Search if is_cheap => Policy::by_many_seeds(),
+            Origin::Search => Policy::by_few_seeds(),
         }
     }
 
@@ -108,11 +111,21 @@ impl Policy {
             always_runs_once: false,
             thins_out: false,
             pruning: &[],
-            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS },
+            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: true },
         }
     }
 
-    /// A search of simulated programs has time for a few dozen runs. So it begins with single episodes, and makes
+    /// A search with cheap runs also has the time to prune its result.
+    fn by_many_seeds() -> Policy {
+        Policy {
+            trusts_original: true,
+            // The first stage takes one run for each candidate, and so gets through a long script in little time.
+            pruning: &[Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_SEEDS }],
+            ..Policy::by_seeds(SEEDS_IN_A_SEARCH)
+        }
+    }
+
+    /// A search with costly runs has time for only a few dozen. So it begins with single episodes, and makes
     /// only the largest cuts.
     fn by_few_seeds() -> Policy {
         Policy {
@@ -123,7 +136,7 @@ impl Policy {
             first_passes: &passes::BEFORE_COARSE,
             passes: &passes::COARSE,
             enough: Some(2),
-            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1 },
+            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1, may_overrun: false },
             ..Policy::by_seeds(FEW_SEEDS)
         }
     }
@@ -192,6 +205,10 @@ impl Policy {
     pub(super) fn cutoff(&self, needed: u32) -> Option<Cutoff> {
         self.enough.map(|enough| Cutoff { needed, enough })
     }
+}
+
+fn bounded(tries: u64) -> u32 {
+    tries.min(MAX_TRIES) as u32
 }
 
 #[cfg(test)]

@@ -63,8 +63,9 @@ pub struct SearchEnd {
 impl Shrinker {
     /// Creates one whose time begins now.
     pub fn new(lab: Lab, goal: Goal, origin: Origin, time: Duration) -> Shrinker {
-        let policy = Policy::new(lab.abilities(), origin);
-        let time = TimeLimit::new(time, lab.abilities(), &policy);
+        let world = lab.world();
+        let policy = Policy::new(world.cost(), world.repeats_exactly(), origin);
+        let time = TimeLimit::new(time, world.cost(), &policy);
         Shrinker { lab, goal, policy, time, accepted: Vec::new(), rejected: Vec::new(), discounted: 0 }
     }
 
@@ -191,8 +192,8 @@ impl Shrinker {
         let Some(smallest) = self.accepted.pop() else { return Ok(None) };
 
         let small = match self.policy.confirmation {
-            Confirmation::OtherSeeds { count } => {
-                let budget = if self.lab.abilities().is_cheap { Budget::UNLIMITED } else { self.time.budget };
+            Confirmation::OtherSeeds { count, may_overrun } => {
+                let budget = if may_overrun { Budget::UNLIMITED } else { self.time.budget };
                 self.with_other_seeds(smallest, count, budget, on_measuring)?
             }
             Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),
@@ -210,8 +211,8 @@ impl Shrinker {
     ) -> Result<ShrunkTest, Failure> {
         on_measuring(&smallest.trial.spec);
 
-        let usual = Attempts::with_other_seeds(&mut self.lab, &self.goal);
-        let outcome = Attempts { seeds: Seeds::Measuring { count }, budget, ..usual }.run_one(&smallest.trial.spec)?;
+        let mut attempts = Attempts::new(&mut self.lab, &self.goal, Seeds::Measuring { count }, budget);
+        let outcome = attempts.run_one(&smallest.trial.spec)?;
         Ok(self.result(smallest, Reliability::Exact { other_seeds: outcome.tries }))
     }
 

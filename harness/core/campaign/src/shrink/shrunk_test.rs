@@ -39,7 +39,7 @@ pub enum Reliability {
 impl ShrunkTest {
     /// Returns the test of a run that has failed in this lab.
     pub(super) fn new(failure: Trial, reliability: Reliability, lab: &Lab) -> ShrunkTest {
-        ShrunkTest { failure, reliability, command: lab.backend().command() }
+        ShrunkTest { failure, reliability, command: lab.world().command() }
     }
 
     pub fn spec(&self) -> &TestSpec {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_lab::{Abilities, Budget};
+use grudge_lab::{Budget, Cost};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::spec;
 use jiff::SignedDuration;
@@ -18,7 +18,7 @@ const PRUNING_PART: u32 = 3;
 /// Decides whether a run may still start.
 pub(super) struct TimeLimit {
     pub(super) budget: Budget,
-    abilities: Abilities,
+    cost: Cost,
     max_reserve: Duration,
     /// The time that is kept back until the pruning begins.
     pub(super) pruning_reserve: Duration,
@@ -29,11 +29,11 @@ pub(super) struct TimeLimit {
 }
 
 impl TimeLimit {
-    pub(super) fn new(time: Duration, abilities: Abilities, policy: &Policy) -> TimeLimit {
+    pub(super) fn new(time: Duration, cost: Cost, policy: &Policy) -> TimeLimit {
         let has_reserve = policy.confirmation == Confirmation::FurtherRuns;
         TimeLimit {
             budget: Budget::of(time),
-            abilities,
+            cost,
             max_reserve: if has_reserve { time / MEASURING_PART } else { Duration::ZERO },
             pruning_reserve: if policy.pruning.is_empty() { Duration::ZERO } else { time / PRUNING_PART },
             has_free_run: policy.always_runs_once,
@@ -47,13 +47,8 @@ impl TimeLimit {
             return !interrupt::requested();
         }
 
-        let run = match self.abilities {
-            Abilities { is_cheap: true, .. } => Duration::ZERO,
-            // The length of a simulated test says nothing about the time that it takes.
-            Abilities { repeats_exactly: true, .. } => self.last_run,
-            // A script may go on after the time of its test.
-            _ => spec::to_std(length).max(self.last_run),
-        };
+        // A run also takes time to compute, and its script may go on after the time of its test.
+        let run = self.cost.of_waiting(spec::to_std(length)).max(self.last_run);
         let reserve = (self.last_run * RELIABLE.runs).min(self.max_reserve);
         self.budget.fits(run + reserve + self.pruning_reserve)
     }

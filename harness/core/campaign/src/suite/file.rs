@@ -27,10 +27,9 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use grudge_lab::{self as lab, Abilities};
+use grudge_lab::World;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::quoted;
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::{self, Overrides, TestFile, TestSpec};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
@@ -204,30 +203,30 @@ impl Suite {
     /// Reads a suite file and resolves its tests. Seeds that it does not set are drawn from `seed`.
     ///
     /// # Errors
-    /// It cannot be read or is invalid, or that backend does not support one of its tests; the message names the line.
-    pub fn read_for(backend: BackendKind, path: &Path, seed: u64) -> Result<Suite, Failure> {
+    /// It cannot be read or is invalid, or that world does not support one of its tests; the message names the line.
+    pub fn read_for(world: World, path: &Path, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let text = match BundledFile::find(BundledKind::Suite, path).filter(|_| !path.is_file()) {
             Some(suite) => suite.text.to_owned(),
             None => fs::read_to_string(path).map_err(|error| invalid(&unknown(path, error)))?,
         };
-        Suite::parse_for(backend, path, &text, seed)
+        Suite::parse_for(world, path, &text, seed)
     }
 
     /// Parses the text of a suite file.
-    pub(crate) fn parse_for(backend: BackendKind, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
+    pub(crate) fn parse_for(world: World, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&error))?;
         if file.budget.is_some_and(|budget| !budget.is_positive()) {
             return Err(invalid(&"`budget` must be more than 0"));
         }
 
-        if Abilities::of(backend).repeats_exactly && file.atlas.is_some() {
+        if world.repeats_exactly() && file.atlas.is_some() {
             return Err(invalid(&"an [atlas] is measured on real processes: leave out --sim"));
         }
 
         let mut reader = Reader {
-            backend,
+            world,
             folder: path.parent().unwrap_or(Path::new("")),
             is_on_disk: path.is_file(),
             file: &file,
@@ -271,7 +270,7 @@ impl Suite {
             museum,
             museum_page: file.museum.and_then(|table| table.into_inner().page).and_then(beside),
             // Nights and shards of different worlds must not be compared or merged.
-            name: format!("{}{}", backend.folder_prefix(), stem(path)),
+            name: format!("{}{}", world.folder_prefix(), stem(path)),
             checksum: crc32fast::hash(text.as_bytes()),
             seed,
             budget: file.budget.map(spec::to_std),
@@ -296,7 +295,7 @@ fn unknown(path: &Path, error: io::Error) -> String {
 
 /// The state of resolving a suite.
 struct Reader<'a> {
-    backend: BackendKind,
+    world: World,
     folder: &'a Path,
     /// Set unless the suite comes with grudge.
     is_on_disk: bool,
@@ -420,7 +419,7 @@ impl Reader<'_> {
     /// Adds the runs of each row of a `[museum]`, and those of its control.
     fn museum(&mut self, settings: &MuseumSettings) -> Result<Museum, String> {
         let mut rows = settings.read_rows(self.folder, self.is_on_disk)?;
-        let verb = self.backend.command();
+        let verb = self.world.command();
         for row in &mut rows {
             row.exhibit.command = format!("grudge {verb} {}", quoted(&row.source.display().to_string()));
         }
@@ -436,20 +435,19 @@ impl Reader<'_> {
 
     /// Adds the runs of one row.
     fn row(&mut self, row: ExhibitFiles, settings: &MuseumSettings) -> Result<(), String> {
-        if let Some(because) = planted::obstacle(&row, self.backend) {
+        if let Some(because) = planted::obstacle(&row, self.world) {
             self.left_out.push(ExcludedTests { what: row.exhibit.name, because });
             return Ok(());
         }
 
         let ExhibitFiles { exhibit, test, control, .. } = row;
-        let abilities = Abilities::of(self.backend);
         let tests = [
             (RunRole::Test, "run", test, museum::expectation(&exhibit), settings.runs),
             (RunRole::Control, "control", control, Expect::Valid, settings.controls),
         ];
         for (role, word, spec, expect, runs) in tests {
             // The test of a planted bug has a seed that is known to find it, wherever a seed repeats its run.
-            let seeds = match exhibit.is_planted() && abilities.repeats_exactly {
+            let seeds = match exhibit.is_planted() && self.world.repeats_exactly() {
                 true => SeedSetting::These(vec![spec.seed]),
                 false => SeedSetting::New(runs),
             };
@@ -479,9 +477,9 @@ impl Reader<'_> {
 
         // The default number of workers follows from the number of nodes. The seed is drawn later.
         let nodes = set.nodes.or(self.file.set.nodes);
-        let mut spec = TestSpec::usual(system_ref, nodes, 0, self.backend);
+        let mut spec = self.world.usual_test(system_ref, nodes, 0);
         workload.clone_into(&mut spec.workload);
-        spec.faults = faults.menu.choices_of(self.backend, &spec.system);
+        spec.faults = self.world.faults(&faults.menu, &spec.system);
 
         // The options of the entry take precedence over those of the whole suite.
         self.file.set.apply_to(&mut spec);
@@ -515,7 +513,7 @@ impl Reader<'_> {
             test.spec = test.spec.with_system(system_ref);
             another = Some(path);
         }
-        test.choose_faults(self.backend);
+        test.choose_faults(self.world.backend());
 
         let mut spec = test.spec;
         if let Some(workload) = workload {
@@ -538,9 +536,8 @@ impl Reader<'_> {
         let Draft { name, from, spec, expect, fault_set, museum } = draft;
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
-        let test = spec.resolved().map_err(|error| sentence(error.into()))?;
-        let workload = test.workload_for(self.backend).map_err(sentence)?;
-        lab::check(self.backend, &spec).map_err(sentence)?;
+        let workload = self.world.workload(&spec).map_err(sentence)?;
+        self.world.check(&spec).map_err(sentence)?;
 
         let check = |finding: &_| spec.check_finding(finding, &workload);
         expect.check_names(&check).map_err(|why| format!("{name}: expected finding {why}"))?;
@@ -560,7 +557,7 @@ impl Reader<'_> {
             let spec = TestSpec { seed, ..spec.clone() };
             spec.check().map_err(|error| format!("{name}: {error}"))?;
             self.tests.push(SuiteTest {
-                again: reproduce::command(self.backend.command(), &from, &spec),
+                again: reproduce::command(self.world.command(), &from, &spec),
                 name,
                 spec,
                 expect: expect.clone(),

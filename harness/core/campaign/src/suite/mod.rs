@@ -36,11 +36,14 @@ pub mod settings {}
 use std::path::PathBuf;
 use std::time::Duration;
 
+use grudge_lab::Cost;
 use grudge_testbed::spec::{self, TestSpec};
 use outcome::Expect;
 
 /// Estimated duration of a test without its main phase: starting the cluster, recovery and checking.
 const OVERHEAD: Duration = Duration::from_secs(20);
+/// A test needs no time to be kept for it if a short run takes less than this.
+const NEGLIGIBLE_RUN: Duration = Duration::from_secs(1);
 
 /// One test of a suite, with its seed.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,6 +69,12 @@ impl SuiteTest {
     #[must_use]
     pub fn length(&self) -> Duration {
         spec::to_std(self.spec.time) + OVERHEAD
+    }
+
+    /// Returns the time that has to be left of a budget for it to start. That errs on the safe side, since a system may
+    /// cost far more than is usual.
+    pub fn time_needed(&self, cost: Cost) -> Duration {
+        if cost.of_short_run() < NEGLIGIBLE_RUN { Duration::ZERO } else { self.length() }
     }
 }
 

@@ -42,15 +42,15 @@ pub(super) fn simulate(
     let workloads = workloads(system, workload);
     let faults: FaultSet = FAULTS.parse().expect("these faults exist");
 
-    let backend = lab.backend();
+    let world = lab.world();
     let tests = (0..seeds).map(|seed| TestSpec {
         workload: workloads[seed as usize % workloads.len()].to_owned(),
-        faults: faults.choices(backend, system.replica),
+        faults: faults.choices(world.backend(), system.replica),
         time: TIME,
-        ..TestSpec::usual(system.name.as_str().into(), None, seed, backend)
+        ..world.usual_test(system.name.as_str().into(), None, seed)
     });
 
-    let beginning = format!("grudge {} {}", lab.backend().command(), system.name);
+    let beginning = format!("grudge {} {}", world.command(), system.name);
     lab.collect(tests, budget, |trial| {
         let TestSpec { workload, seed, .. } = trial.spec.clone();
         let command = format!("{beginning} --workload {workload} --faults {FAULTS} --time {TIME:#} --seed {seed}");

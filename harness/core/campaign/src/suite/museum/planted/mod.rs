@@ -8,10 +8,9 @@ mod tests;
 
 use std::path::Path;
 
-use grudge_lab::Abilities;
+use grudge_lab::World;
 use grudge_nodes::replica::bugs::Bug;
 use grudge_testbed::console::names::value_name;
-use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind, ROW_FILE};
 use grudge_testbed::store::table;
@@ -60,16 +59,16 @@ fn row_of(file: BundledFile) -> ExhibitFiles {
     ExhibitFiles::planted(file, keys).unwrap_or_else(|error| panic!("planted/{}: {error}", file.name))
 }
 
-/// Returns the reason why a row cannot find its planted bug with this backend, if there is one. Any other row that
+/// Returns the reason why a row cannot find its planted bug in this world, if there is one. Any other row that
 /// cannot be run is a mistake in its suite.
-pub(in crate::suite) fn obstacle(row: &ExhibitFiles, backend: BackendKind) -> Option<String> {
+pub(in crate::suite) fn obstacle(row: &ExhibitFiles, world: World) -> Option<String> {
     if !row.exhibit.is_planted() {
         return None;
     }
 
     let needs_steps = row.exhibit.expect.iter().all(|finding| *finding.check() == CheckId::Replicas);
-    if needs_steps && !Abilities::of(backend).can_branch {
+    if needs_steps && !world.checks_replicas() {
         return Some("only the check `replicas` finds its bug, which needs --sim".to_owned());
     }
-    row.test.check_faults(backend, row.test.system.replica()).err().map(|failure| failure.to_string())
+    row.test.check_faults(world.backend(), row.test.system.replica()).err().map(|failure| failure.to_string())
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use grudge_reports::{FailureClass, Triage};
 use grudge_testbed::console::exit::Exit;
+use grudge_testbed::fault::BackendKind;
 use grudge_testing::generated::{assert_current, with_tables};
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -95,7 +96,8 @@ fn every_bug_has_a_row_whose_test_has_that_bug_alone() {
 
 #[test]
 fn a_simulated_suite_runs_each_test_and_its_control_with_the_seed_of_the_row() {
-    let suite = Suite::read_for(BackendKind::Simulation, Path::new("planted"), 1).expect("all rows can be simulated");
+    let suite =
+        Suite::read_for(BackendKind::Simulation.into(), Path::new("planted"), 1).expect("all rows can be simulated");
     assert_eq!(suite.tests.len(), 2 * Bug::value_variants().len());
 
     let seed = named(Path::new("raft-stale-read")).expect("it is a row").test.seed;
@@ -123,7 +125,8 @@ fn rows_that_need_the_simulator_are_left_out_on_real_processes() {
 
 #[test]
 fn a_control_may_be_too_small_but_not_fail() {
-    let suite = Suite::read_for(BackendKind::Simulation, Path::new("planted"), 1).expect("all rows can be simulated");
+    let suite =
+        Suite::read_for(BackendKind::Simulation.into(), Path::new("planted"), 1).expect("all rows can be simulated");
     let control = suite.tests.iter().find(|test| test.name.contains("-control-")).expect("each row has one");
 
     let exit_after = |outcome, class, shape: &str| {
