@@ -48,12 +48,12 @@ enum Access {
 pub(super) fn set_up(machine: &Machine, working_folder: Option<&Path>) -> io::Result<()> {
     let lasting = lasting_folders(machine, working_folder);
     let root = Root { machine, path: machine.scratch.join("root"), points: points(machine, &lasting)?, lasting };
-    fs::create_dir_all(&root.path)?;
+    fs::create_dir_all(&root.path).map_err(|error| at(&root.path, &error))?;
 
     // A folder comes before those below it.
     for (point, access) in &root.points {
         match root.add(point, *access) {
-            Err(error) if point.parent().is_none() || is_volatile_folder(point) => return Err(error),
+            Err(error) if point.parent().is_none() || is_volatile_folder(point) => return Err(at(point, &error)),
             // Mounts come and go, and some belong to other users.
             _ => {}
         }
@@ -69,6 +69,11 @@ pub(super) fn set_up(machine: &Machine, working_folder: Option<&Path>) -> io::Re
     }
 
     change_root(&root.path)
+}
+
+/// Adds the path that an error is about.
+pub(super) fn at(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 /// Makes a mount the root of the calling process. Unlike pivot_root(2), this also works where the machine runs from its
@@ -170,8 +175,8 @@ impl Root<'_> {
     /// Shows a folder of the harness at this path.
     fn show(&self, folder: &Path, path: &Path) -> io::Result<()> {
         let place = self.inside(path);
-        fs::create_dir_all(&place)?;
-        show(folder, &place)
+        fs::create_dir_all(&place).map_err(|error| at(&place, &error))?;
+        show(folder, &place).map_err(|error| at(folder, &error))
     }
 
     fn make_private(&self, folder: &Path) -> io::Result<()> {

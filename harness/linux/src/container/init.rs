@@ -65,7 +65,8 @@ fn start_all(launch: &Launch) -> io::Result<Result<(Vec<i32>, LogFiles), InitRep
 
     // The same path, now that other file systems are mounted above it.
     let image = launch.image.as_ref();
-    std::env::set_current_dir(image.map_or(&folder, |image| &image.folder))?;
+    let folder = image.map_or(&folder, |image| &image.folder);
+    std::env::set_current_dir(folder).map_err(|error| files::at(folder, &error))?;
     if let Some(folder) = &launch.working_folder {
         fs::create_dir_all(folder)?;
         std::env::set_current_dir(folder)?;
