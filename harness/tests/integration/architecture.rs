@@ -195,6 +195,18 @@ fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
+/// One person can know a crate of this size. Its unit tests count, too.
+const MAX_LINES_OF_CRATE: usize = 30_000;
+
+#[test]
+fn no_crate_is_too_large_to_know() {
+    for member in members("") {
+        let files = rust_files(&root().join(&member).join("src"));
+        let lines: usize = files.iter().map(|file| read(file).lines().count()).sum();
+        assert!(lines <= MAX_LINES_OF_CRATE, "{member} has {lines} lines: split it by its subjects");
+    }
+}
+
 #[test]
 fn checkers_spawn_no_process_and_open_no_file() {
     for file in sources("checkers") {
