@@ -1,14 +1,22 @@
 //! Conversion between the messages of the API and the types of the key-value store.
 
+use bytes::Bytes;
 use grudge_nodes_raft::kv::api::{
-    Consistency, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvPair, KvPutRequest, KvPutResponse,
-    KvRangeRequest, KvRangeResponse, KvTxnRequest, KvTxnResponse, OpResponse, Operand, Projection, Relation,
-    RevisionFilter, SortDirection, SortField, TxnCondition, TxnOp,
+    Consistency, Error, KeySpan, KvDeleteRequest, KvDeleteResponse, KvEvent, KvHeader, KvPair, KvPutRequest,
+    KvPutResponse, KvRangeRequest, KvRangeResponse, KvTxnRequest, KvTxnResponse, OpResponse, Operand, Projection,
+    Relation, RevisionFilter, SortDirection, SortField, StreamRequest, StreamResponse, TxnCondition, TxnOp,
+    WatchOptions, WatchSpec,
 };
 use tonic::Status;
 
-use super::api::{etcdserverpb as wire, mvccpb};
+use super::api::etcdserverpb::watch_create_request::FilterType;
+use super::api::etcdserverpb::watch_request::RequestUnion;
+use super::api::etcdserverpb::{self as wire, WatchCreateRequest, WatchResponse};
+use super::api::mvccpb::{self, event::EventType};
 use super::error::status;
+
+/// The id in a response that concerns no single watch.
+const NO_WATCH: i64 = -1;
 
 /// Converts a request to read keys into the store's form.
 pub fn range(request: wire::RangeRequest) -> KvRangeRequest {
@@ -104,7 +112,7 @@ fn compare(compare: wire::Compare) -> Result<TxnCondition, Status> {
         (CompareTarget::Mod, Some(TargetUnion::ModRevision(revision))) => Operand::Mod(revision),
         (CompareTarget::Mod, _) => Operand::Mod(0),
         (CompareTarget::Value, Some(TargetUnion::Value(value))) => Operand::Value(value),
-        (CompareTarget::Value, _) => Operand::Value(bytes::Bytes::new()),
+        (CompareTarget::Value, _) => Operand::Value(Bytes::new()),
         (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => Operand::Lease(lease),
         (CompareTarget::Lease, _) => Operand::Lease(0),
     };
@@ -112,7 +120,39 @@ fn compare(compare: wire::Compare) -> Result<TxnCondition, Status> {
     Ok(TxnCondition { span: KeySpan::from_wire(compare.key, compare.range_end), relation, operand })
 }
 
-pub(super) fn range_response(header: wire::ResponseHeader, response: KvRangeResponse) -> wire::RangeResponse {
+/// Converts a request on a stream of watches into the store's form.
+pub fn stream_request(request: RequestUnion) -> StreamRequest {
+    match request {
+        RequestUnion::CreateRequest(create) => StreamRequest::Create(watch(create)),
+        RequestUnion::CancelRequest(cancel) => StreamRequest::Cancel(cancel.watch_id),
+        RequestUnion::ProgressRequest(_) => StreamRequest::Progress,
+    }
+}
+
+fn watch(request: WatchCreateRequest) -> WatchSpec {
+    let WatchCreateRequest { key, range_end, start_revision, progress_notify, filters, prev_kv, watch_id, fragment } =
+        request;
+    let no_put = filters.contains(&FilterType::Noput.into());
+    let no_delete = filters.contains(&FilterType::Nodelete.into());
+
+    // As in etcd, an empty key stands for the smallest one.
+    let key = if key.is_empty() { Bytes::from_static(&[0]) } else { key };
+    let options = WatchOptions { no_put, no_delete, prev_kv, progress_notify, fragment };
+    WatchSpec { id: watch_id, span: KeySpan::from_wire(key, range_end), start_revision, options }
+}
+
+/// Converts the header of a response. A cluster that has not chosen an id goes by `default_cluster_id`.
+pub fn header(header: KvHeader, default_cluster_id: u64) -> wire::ResponseHeader {
+    wire::ResponseHeader {
+        cluster_id: header.cluster_id.unwrap_or(default_cluster_id),
+        member_id: header.member_id.0,
+        revision: header.revision,
+        raft_term: header.term,
+    }
+}
+
+/// Converts the keys that were read into a message.
+pub fn range_response(header: wire::ResponseHeader, response: KvRangeResponse) -> wire::RangeResponse {
     wire::RangeResponse {
         header: Some(header),
         kvs: response.kvs.into_iter().map(key_value).collect(),
@@ -121,14 +161,13 @@ pub(super) fn range_response(header: wire::ResponseHeader, response: KvRangeResp
     }
 }
 
-pub(super) fn put_response(header: wire::ResponseHeader, response: KvPutResponse) -> wire::PutResponse {
+/// Converts the result of writing a key into a message.
+pub fn put_response(header: wire::ResponseHeader, response: KvPutResponse) -> wire::PutResponse {
     wire::PutResponse { header: Some(header), prev_kv: response.prev_kv.map(key_value) }
 }
 
-pub(super) fn delete_range_response(
-    header: wire::ResponseHeader,
-    response: KvDeleteResponse,
-) -> wire::DeleteRangeResponse {
+/// Converts the result of deleting keys into a message.
+pub fn delete_range_response(header: wire::ResponseHeader, response: KvDeleteResponse) -> wire::DeleteRangeResponse {
     wire::DeleteRangeResponse {
         header: Some(header),
         deleted: response.deleted,
@@ -136,7 +175,8 @@ pub(super) fn delete_range_response(
     }
 }
 
-pub(super) fn txn_response(header: wire::ResponseHeader, response: KvTxnResponse) -> wire::TxnResponse {
+/// Converts the result of a transaction into a message.
+pub fn txn_response(header: wire::ResponseHeader, response: KvTxnResponse) -> wire::TxnResponse {
     let mut revision = header.revision - i64::from(response.responses.iter().any(has_changes));
     wire::TxnResponse { header: Some(header), ..nested_response(&mut revision, header.revision, response) }
 }
@@ -172,6 +212,38 @@ fn nested_response(revision: &mut i64, last: i64, response: KvTxnResponse) -> wi
 
     let header = Some(wire::ResponseHeader::default());
     wire::TxnResponse { header, succeeded: response.succeeded, responses: responses.collect() }
+}
+
+/// Converts a response on a stream of watches into a message, without its header. An empty list of events makes no
+/// message, since a client would take that for a progress notification.
+pub fn watch_response(response: StreamResponse) -> Option<WatchResponse> {
+    Some(match response {
+        StreamResponse::Created(id) => WatchResponse { created: true, ..of_watch(id) },
+
+        // etcd reports a refusal as a watch that is created and canceled at once.
+        StreamResponse::Refused(reason) => {
+            WatchResponse { created: true, canceled: true, cancel_reason: reason.to_owned(), ..of_watch(NO_WATCH) }
+        }
+        StreamResponse::Canceled(id) => WatchResponse { canceled: true, ..of_watch(id) },
+        StreamResponse::Compacted { id, revision } => {
+            WatchResponse { canceled: true, compact_revision: revision, ..of_watch(id) }
+        }
+        StreamResponse::Progress(id) => of_watch(id.unwrap_or(NO_WATCH)),
+
+        StreamResponse::Events { events, .. } if events.is_empty() => return None,
+        StreamResponse::Events { id, events, .. } => {
+            WatchResponse { events: events.into_iter().map(event).collect(), ..of_watch(id) }
+        }
+    })
+}
+
+pub(super) fn of_watch(watch_id: i64) -> WatchResponse {
+    WatchResponse { watch_id, ..WatchResponse::default() }
+}
+
+fn event(event: KvEvent) -> mvccpb::Event {
+    let kind = if event.is_deletion() { EventType::Delete } else { EventType::Put };
+    mvccpb::Event { r#type: kind.into(), kv: Some(key_value(event.kv)), prev_kv: event.prev_kv.map(key_value) }
 }
 
 pub(super) fn key_value(kv: KvPair) -> mvccpb::KeyValue {

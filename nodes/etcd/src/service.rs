@@ -12,9 +12,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::sleep;
 use tonic::{Response, Status};
 
-use super::Members;
 use super::api::etcdserverpb as wire;
 use super::error::{status, stopped};
+use super::{Members, convert};
 
 /// The version of etcd whose behaviour this is.
 pub(super) const ETCD_VERSION: &str = "3.4.0";
@@ -107,12 +107,7 @@ impl EtcdService {
     }
 
     pub(super) fn header(&self, header: KvHeader) -> wire::ResponseHeader {
-        wire::ResponseHeader {
-            cluster_id: header.cluster_id.unwrap_or(self.cluster_id),
-            member_id: header.member_id.0,
-            revision: header.revision,
-            raft_term: header.term,
-        }
+        convert::header(header, self.cluster_id)
     }
 }
 

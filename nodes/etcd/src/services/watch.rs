@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt, stream};
 use grudge_nodes_core::runtime::driver::{ClientSession, Stopped};
 use grudge_nodes_core::runtime::tasks;
 use grudge_nodes_raft::kv::KvReplica;
-use grudge_nodes_raft::kv::api::{
-    KeySpan, KvEvent, KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES, StreamRequest, StreamResponse, WatchOptions,
-    WatchSpec,
-};
+use grudge_nodes_raft::kv::api::{KvReply, KvRequest, KvResponse, MAX_REQUEST_BYTES, StreamRequest, StreamResponse};
 use hyper::body::Frame;
 use prost::Message;
 use tokio::sync::mpsc;
@@ -22,18 +18,14 @@ use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::large::{Chunks, paced, response_with, watch_chunks};
-use crate::api::etcdserverpb::watch_create_request::FilterType;
-use crate::api::etcdserverpb::watch_request::RequestUnion;
-use crate::api::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::api::mvccpb::{Event, event::EventType};
-use crate::convert::key_value;
+use crate::api::etcdserverpb::{WatchRequest, WatchResponse};
+use crate::api::mvccpb::Event;
+use crate::convert;
 use crate::error::{status, stopped};
 use crate::service::{EtcdService, FEW_ITEMS, convert_beside, mismatch};
 
 /// The interval of the notifications that `progress_notify` asks for, as in etcd.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(600);
-/// The id in a response that concerns no single watch.
-const NO_WATCH: i64 = -1;
 
 type Outgoing = Result<Chunks, Status>;
 
@@ -82,7 +74,7 @@ impl EtcdService {
                 request = requests.message(), if receiving => {
                     let request = request?;
                     receiving = request.is_some();
-                    request.and_then(stream_request)
+                    request.and_then(|request| request.request_union).map(convert::stream_request)
                 }
                 reply = session.replies.next() => {
                     let reply = reply.ok_or(Stopped).map_err(stopped)?;
@@ -118,69 +110,35 @@ impl EtcdService {
     }
 }
 
-fn stream_request(request: WatchRequest) -> Option<StreamRequest> {
-    Some(match request.request_union? {
-        RequestUnion::CreateRequest(create) => StreamRequest::Create(spec(create)),
-        RequestUnion::CancelRequest(cancel) => StreamRequest::Cancel(cancel.watch_id),
-        RequestUnion::ProgressRequest(_) => StreamRequest::Progress,
-    })
-}
-
-fn spec(request: WatchCreateRequest) -> WatchSpec {
-    let WatchCreateRequest { key, range_end, start_revision, progress_notify, filters, prev_kv, watch_id, fragment } =
-        request;
-    let no_put = filters.contains(&FilterType::Noput.into());
-    let no_delete = filters.contains(&FilterType::Nodelete.into());
-
-    // As in etcd, an empty key stands for the smallest one.
-    let key = if key.is_empty() { Bytes::from_static(&[0]) } else { key };
-    let options = WatchOptions { no_put, no_delete, prev_kv, progress_notify, fragment };
-    WatchSpec { id: watch_id, span: KeySpan::from_wire(key, range_end), start_revision, options }
-}
-
 /// Converts a response into messages, without their header.
 fn messages(response: StreamResponse) -> Vec<WatchResponse> {
-    let of = |watch_id| WatchResponse { watch_id, ..WatchResponse::default() };
+    let may_be_split = matches!(response, StreamResponse::Events { fragment: true, .. });
+    let Some(whole) = convert::watch_response(response) else { return Vec::new() };
+    if !may_be_split {
+        return vec![whole];
+    }
 
-    vec![match response {
-        StreamResponse::Created(id) => WatchResponse { created: true, ..of(id) },
+    let parts = split(whole.events);
+    let count = parts.len();
 
-        // etcd reports a refusal as a watch that is created and canceled at once.
-        StreamResponse::Refused(reason) => {
-            WatchResponse { created: true, canceled: true, cancel_reason: reason.to_owned(), ..of(NO_WATCH) }
-        }
-        StreamResponse::Canceled(id) => WatchResponse { canceled: true, ..of(id) },
-        StreamResponse::Compacted { id, revision } => {
-            WatchResponse { canceled: true, compact_revision: revision, ..of(id) }
-        }
-        StreamResponse::Progress(id) => of(id.unwrap_or(NO_WATCH)),
-        StreamResponse::Events { id, events, fragment } => {
-            let parts = split(events, if fragment { MAX_REQUEST_BYTES } else { usize::MAX });
-            let count = parts.len();
-
-            // All fragments but the last are marked, so that the client knows when to join them.
-            return parts
-                .into_iter()
-                .zip(1..)
-                .map(|(events, nth)| WatchResponse { events, fragment: nth < count, ..of(id) })
-                .collect();
-        }
-    }]
+    // All fragments but the last are marked, so that the client knows when to join them.
+    parts
+        .into_iter()
+        .zip(1..)
+        .map(|(events, nth)| WatchResponse { events, fragment: nth < count, ..convert::of_watch(whole.watch_id) })
+        .collect()
 }
 
-/// Splits events into parts of at most that size, or of a single event. There is no empty part, which a client would
-/// take for a progress notification.
-fn split(events: Vec<KvEvent>, max_bytes: usize) -> Vec<Vec<Event>> {
+/// Splits events into parts of at most the size of a request, or of a single event.
+fn split(events: Vec<Event>) -> Vec<Vec<Event>> {
     let mut parts: Vec<Vec<Event>> = Vec::new();
     let mut bytes = 0;
     for event in events {
-        let kind = if event.is_deletion() { EventType::Delete } else { EventType::Put };
-        let event = Event { r#type: kind.into(), kv: Some(key_value(event.kv)), prev_kv: event.prev_kv.map(key_value) };
         bytes += event.encoded_len();
 
-        match parts.last_mut().filter(|_| bytes <= max_bytes) {
-            Some(part) => part.push(event),
-            None => {
+        match parts.last_mut() {
+            Some(part) if bytes <= MAX_REQUEST_BYTES => part.push(event),
+            _ => {
                 bytes = event.encoded_len();
                 parts.push(vec![event]);
             }
@@ -192,7 +150,7 @@ fn split(events: Vec<KvEvent>, max_bytes: usize) -> Vec<Vec<Event>> {
 
 #[cfg(test)]
 mod tests {
-    use grudge_nodes_raft::kv::api::KvPair;
+    use grudge_nodes_raft::kv::api::{KvEvent, KvPair};
 
     use super::*;
 
