@@ -1,5 +1,7 @@
 //! The etcd v3 protocol, over clients generated from the API's description.
 //!
+//! One client speaks over any [`transport`]: that of [`session`] over sockets, or that of the simulator.
+//!
 //! # Guarantees
 //!
 //! A client is one HTTP/2 connection to one node. No channel reconnects or balances, and nothing retries: a
@@ -13,7 +15,9 @@
 //! its life. A dead client's lease expires.
 
 mod api;
+mod client;
 mod coordinator;
+mod from_wire;
 mod lease;
 mod link;
 mod lock;
@@ -26,6 +30,9 @@ mod role;
 mod session;
 mod set;
 mod text;
+mod to_wire;
+#[doc(hidden)]
+pub mod transport;
 mod watch;
 mod whole_api;
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{Display, Formatter, Result};
 
+use grudge_checkers_invariants::etcd;
 use grudge_etcd_api::etcdserverpb::compare::{CompareResult, TargetUnion};
 use grudge_etcd_api::etcdserverpb::request_op::Request;
 use grudge_etcd_api::etcdserverpb::{
@@ -10,10 +11,44 @@ use grudge_etcd_api::etcdserverpb::{
 use grudge_etcd_api::mvccpb::KeyValue;
 use grudge_etcd_api::mvccpb::event::EventType;
 
+use super::transport::Call;
 use crate::transcript::Quoted;
 
 /// Shows a message.
 pub(super) struct Text<'m, M>(pub &'m M);
+
+impl Display for Text<'_, etcd::Request> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        write!(f, "{} {}", self.0.name(), self.0.to_value())
+    }
+}
+
+impl Display for Text<'_, etcd::Answer> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        self.0.to_value().fmt(f)
+    }
+}
+
+impl Display for Text<'_, Call> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        match self.0 {
+            Call::Range(request) => Text(request).fmt(f),
+            Call::Put(request) => Text(request).fmt(f),
+            Call::DeleteRange(request) => write!(f, "DeleteRange key={}", Quoted(&request.key)),
+            Call::Txn(request) => Text(request).fmt(f),
+            Call::Compact(request) => write!(f, "Compact revision={} physical={}", request.revision, request.physical),
+            Call::LeaseGrant(request) => write!(f, "LeaseGrant TTL={}", request.ttl),
+            Call::LeaseRevoke(request) => write!(f, "LeaseRevoke ID={}", request.id),
+            Call::LeaseKeepAlive(request) => write!(f, "LeaseKeepAlive ID={}", request.id),
+            Call::LeaseTimeToLive(request) => write!(f, "LeaseTimeToLive ID={}", request.id),
+            Call::LeaseLeases => f.write_str("LeaseLeases"),
+            Call::MemberList => f.write_str("MemberList"),
+            Call::MemberSetVoters(request) => {
+                write!(f, "MemberSetVoters nodes={:?} version={}", request.nodes, request.version())
+            }
+        }
+    }
+}
 
 impl Display for Text<'_, RangeRequest> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {

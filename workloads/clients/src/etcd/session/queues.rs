@@ -12,8 +12,8 @@ use tonic::client::Grpc;
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
-use super::calls::answer;
-use super::{Session, from_wire};
+use super::Session;
+use crate::etcd::from_wire;
 use crate::operation::BAD_REPLY;
 use crate::{Effect, RequestError};
 
@@ -87,7 +87,7 @@ impl Session {
 
         let reply =
             reply(request, &response.content).ok_or_else(|| RequestError::Ambiguous(effect, BAD_REPLY.to_owned()))?;
-        Ok(answer(response.header, reply))
+        Ok(from_wire::with_header(response.header, reply))
     }
 
     async fn wait_in_queue(&mut self, method: &'static str, candidacy: &Candidacy) -> Result<Response, RequestError> {

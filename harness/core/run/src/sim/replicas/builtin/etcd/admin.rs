@@ -1,4 +1,6 @@
 //! The requests of `etcd-api` for administrators as those of a replica, and their answers.
+//!
+//! These do not pass the front end, whose answers need what only a process has: its addresses, and threads for hashes.
 
 use grudge_checkers::etcd::{AdminRequest, KvHash, Member, Reply};
 use grudge_nodes::replica::address::HostPort;

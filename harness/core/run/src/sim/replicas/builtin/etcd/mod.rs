@@ -1,10 +1,8 @@
 //! The key-value store with etcd's API.
 
 mod admin;
-mod answers;
-mod api;
 mod members;
-mod requests;
+mod transport;
 
 use grudge_nodes::replica::replicated_log::{ReplicatedLog, mix};
 use grudge_nodes::runtime::sim::World;

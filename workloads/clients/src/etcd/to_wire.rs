@@ -1,56 +1,44 @@
-//! The requests of `etcd-api` as those of a replica. Those about keys pass the conversion of the real front end, so that
-//! a simulation tests that, too.
+//! The requests of `etcd-api` as etcd's messages.
 
-use bytes::Bytes;
-use grudge_checkers::etcd::{
+use grudge_checkers_invariants::etcd::{
     Compare, DeleteRange, Field, KvRequest, Operand, Order, Put, Range, Relation, Request, Txn, Watch,
 };
-use grudge_nodes::frontends::etcd::api::etcdserverpb as wire;
-use grudge_nodes::frontends::etcd::convert;
-use grudge_nodes::stores::kv::api::{self as replica, KeySpan, StreamRequest, WatchOptions, WatchSpec};
+use grudge_etcd_api::etcdserverpb as wire;
 use wire::compare::{CompareResult, CompareTarget, TargetUnion};
 use wire::range_request::{SortOrder, SortTarget};
 use wire::request_op::Request as Step;
+use wire::watch_create_request::FilterType;
+use wire::watch_request::RequestUnion;
 
-/// Converts a request that has one answer. Returns none for any other, and for one that the front end refuses.
-pub(super) fn unary(request: &Request) -> Option<replica::KvRequest> {
-    Some(match request {
-        Request::Kv(KvRequest::Range(request)) => replica::KvRequest::Range(convert::range(range(request))),
-        Request::Kv(KvRequest::Put(request)) => replica::KvRequest::Put(convert::put(put(request))),
-        Request::Kv(KvRequest::DeleteRange(request)) => {
-            replica::KvRequest::DeleteRange(convert::delete_range(delete_range(request)))
+use super::transport::Call;
+
+/// Converts a request about keys or leases. Returns none for any other.
+pub(super) fn call(request: &Request) -> Option<Call> {
+    Some(match *request {
+        Request::Kv(KvRequest::Range(ref request)) => Call::Range(range(request)),
+        Request::Kv(KvRequest::Put(ref request)) => Call::Put(put(request)),
+        Request::Kv(KvRequest::DeleteRange(ref request)) => Call::DeleteRange(delete_range(request)),
+        Request::Kv(KvRequest::Txn(ref request)) => Call::Txn(txn(request)),
+        Request::Compact(it) => Call::Compact(wire::CompactionRequest { revision: it.revision, physical: it.physical }),
+
+        Request::LeaseGrant(grant) => Call::LeaseGrant(wire::LeaseGrantRequest { id: grant.lease, ttl: grant.ttl }),
+        Request::LeaseRevoke(id) => Call::LeaseRevoke(wire::LeaseRevokeRequest { id }),
+        Request::LeaseKeepAlive(id) => Call::LeaseKeepAlive(wire::LeaseKeepAliveRequest { id }),
+        Request::LeaseTimeToLive(query) => {
+            Call::LeaseTimeToLive(wire::LeaseTimeToLiveRequest { id: query.lease, keys: query.keys })
         }
-        Request::Kv(KvRequest::Txn(request)) => replica::KvRequest::Txn(convert::txn(txn(request)).ok()?),
-
-        Request::Compact(compaction) => replica::KvRequest::Compact { revision: compaction.revision },
-        Request::LeaseGrant(grant) => replica::KvRequest::LeaseGrant { id: grant.lease, ttl: grant.ttl },
-        Request::LeaseRevoke(id) => replica::KvRequest::LeaseRevoke { id: *id },
-        Request::LeaseKeepAlive(id) => replica::KvRequest::LeaseKeepAlive { id: *id },
-        Request::LeaseTimeToLive(query) => replica::KvRequest::LeaseTimeToLive { id: query.lease, keys: query.keys },
-        Request::LeaseList => replica::KvRequest::Leases,
-        Request::Admin(request) => replica::KvRequest::Admin(super::admin::request(request)),
+        Request::LeaseList => Call::LeaseLeases,
         _ => return None,
     })
 }
 
 /// Converts a request on a stream of watches.
-pub(super) fn streamed(request: &Request) -> Vec<StreamRequest> {
-    match request {
-        Request::WatchCancel(id) => vec![StreamRequest::Cancel(*id)],
-        Request::WatchProgress => vec![StreamRequest::Progress],
-        _ => request.new_watches().iter().map(create).collect(),
+pub(super) fn streamed(request: &Request) -> Vec<RequestUnion> {
+    match *request {
+        Request::WatchCancel(watch_id) => vec![RequestUnion::CancelRequest(wire::WatchCancelRequest { watch_id })],
+        Request::WatchProgress => vec![RequestUnion::ProgressRequest(wire::WatchProgressRequest {})],
+        _ => request.new_watches().iter().map(watch).collect(),
     }
-}
-
-fn create(watch: &Watch) -> StreamRequest {
-    let Watch { id, ref span, start, prev_kv, no_put, no_delete, progress_notify, fragment } = *watch;
-
-    StreamRequest::Create(WatchSpec {
-        id,
-        span: KeySpan::from_wire(bytes(span.key()), bytes(span.range_end())),
-        start_revision: start,
-        options: WatchOptions { no_put, no_delete, prev_kv, progress_notify, fragment },
-    })
 }
 
 fn range(range: &Range) -> wire::RangeRequest {
@@ -144,6 +132,21 @@ fn compare(condition: &Compare) -> wire::Compare {
     }
 }
 
-fn bytes(text: &str) -> Bytes {
-    Bytes::copy_from_slice(text.as_bytes())
+fn watch(watch: &Watch) -> RequestUnion {
+    let filters = [watch.no_put.then_some(FilterType::Noput), watch.no_delete.then_some(FilterType::Nodelete)];
+
+    RequestUnion::CreateRequest(wire::WatchCreateRequest {
+        key: bytes(watch.span.key()),
+        range_end: bytes(watch.span.range_end()),
+        start_revision: watch.start,
+        progress_notify: watch.progress_notify,
+        filters: filters.into_iter().flatten().map(i32::from).collect(),
+        prev_kv: watch.prev_kv,
+        watch_id: watch.id,
+        fragment: watch.fragment,
+    })
+}
+
+fn bytes(text: &str) -> bytes::Bytes {
+    text.as_bytes().to_vec().into()
 }
