@@ -32,9 +32,6 @@ pub(crate) trait Connection: Send + Sync + Sized + 'static {
         None
     }
 
-    /// Ends the session in the way that the protocol provides, if it has one.
-    async fn close(self, _timeout: Duration) {}
-
     /// Asks a node for its role.
     async fn role(target: &Target) -> Result<Role, String>;
 }
@@ -87,9 +84,7 @@ impl<C: Connection> RealSession for Session<C> {
     }
 
     async fn close(&mut self) {
-        if let Some(connection) = self.connection.take() {
-            connection.close(self.target.timeout).await;
-        }
+        self.end();
     }
 
     async fn role(target: &Target) -> Result<Role, String> {
@@ -138,17 +133,6 @@ impl<C: Connection> Session<C> {
             self.connection = None;
         }
         self.connection.as_mut()
-    }
-
-    /// Returns the connection even if it has just broken, to take what it has received before.
-    pub(super) fn unchecked(&mut self) -> Option<&mut C> {
-        self.connection.as_mut()
-    }
-
-    /// Goes on over another connection.
-    pub(super) fn replace(&mut self, connection: C) {
-        self.server = connection.server();
-        self.connection = Some(connection);
     }
 
     /// Drops the connection and everything that was still to be sent on it.

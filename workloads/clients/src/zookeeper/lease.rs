@@ -13,8 +13,8 @@ use async_trait::async_trait;
 use serde_json::json;
 
 use super::api::{CreateMode, Directories, RoamingApi};
-use super::link::SESSION_EXPIRED;
 use super::outcome::ZooKeeperError;
+use super::transport::ConnectError;
 use crate::operation::{Attempt, Invocation, LEASE_NOT_FOUND, Outcome};
 use crate::{Effect, Operations};
 
@@ -95,7 +95,7 @@ impl<S: RoamingApi> SessionLeases<S> {
         lease.renewals.clear();
         match lease.session.reconnect(0).await {
             Ok(_) => Ok(Lease { is_disconnected: false, ..lease }),
-            Err(SESSION_EXPIRED) => Err(Outcome::fail(LEASE_NOT_FOUND)),
+            Err(token) if token == ConnectError::Expired.token() => Err(Outcome::fail(LEASE_NOT_FOUND)),
             Err(token) => {
                 self.leases.insert(path.to_owned(), lease);
                 Err(Outcome::fail(token))

@@ -12,17 +12,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
-use tokio::time::timeout;
 
-use super::api::SUPER_USER;
+use super::api::{ZnodeApi, ZooKeeperApi};
 use super::configuration::{self, Configuration, Server};
-use super::link::ZooKeeperConnection;
-use super::outcome::ErrorCode;
-use super::wire::{self, op};
-use crate::coordinator::Watching;
+use super::outcome::ZooKeeperError;
+use super::sockets::{self, AttendedSocket};
+use super::transport::ConnectError;
 use crate::operation::BAD_REPLY;
-use crate::tasks::Tasks;
 use crate::{Member, Membership, Target};
 
 const NO_QUORUM: &str = "new-config-no-quorum";
@@ -103,23 +99,26 @@ async fn administer(
     asked: &Target,
     change: impl FnOnce(Configuration) -> Option<Configuration>,
 ) -> Result<Configuration, String> {
-    let tasks = Tasks::default();
-    let session = async {
-        let link = ZooKeeperConnection::open(asked, None, &tasks.spawner()).await?;
-        let answer = ask(&link, op::GET_DATA, wire::read_request(configuration::PATH, Watching::No)).await?;
-        let (data, _) = wire::data(answer).map_err(|_| BAD_REPLY)?;
-        let configuration = Configuration::parse(&data).ok_or("no-configuration")?;
-
-        if let Some(changed) = change(configuration.clone()) {
-            ask(&link, op::AUTH, wire::authenticate(SUPER_USER)).await?;
-            ask(&link, op::RECONFIG, wire::reconfig(&changed.members(), configuration.version)).await?;
-        }
-        Ok(configuration)
+    let mut session = match sockets::open::<AttendedSocket>(asked).await {
+        Ok(session) => session,
+        Err(ConnectError::Late) => return Err("timeout".to_owned()),
+        Err(error) => return Err(error.token().to_owned()),
     };
-    timeout(asked.timeout, session).await.unwrap_or_else(|_| Err("timeout".to_owned()))
+
+    let (data, _) = session.data(configuration::PATH).await.map_err(token)?;
+    let configuration = Configuration::parse(&data).ok_or("no-configuration")?;
+
+    if let Some(changed) = change(configuration.clone()) {
+        session.reconfigure(&changed.members(), configuration.version).await.map_err(token)?;
+    }
+    Ok(configuration)
 }
 
-async fn ask(link: &ZooKeeperConnection, op: i32, body: BytesMut) -> Result<Bytes, &'static str> {
-    let reply = link.ask(op, body).await.map_err(|_| "connection-lost")?;
-    if reply.error == 0 { Ok(reply.body) } else { Err(ErrorCode(reply.error).token()) }
+fn token(error: ZooKeeperError) -> &'static str {
+    match error {
+        ZooKeeperError::Code(_, code) => code.token(),
+        ZooKeeperError::NotSent | ZooKeeperError::ConnectionLost(_) => "connection-lost",
+        ZooKeeperError::BadReply(_) => BAD_REPLY,
+        ZooKeeperError::Timeout(_) => "timeout",
+    }
 }

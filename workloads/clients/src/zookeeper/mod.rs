@@ -1,5 +1,7 @@
 //! The ZooKeeper protocol.
 //!
+//! One [`Session`] speaks over any [`transport`]: that of [`sockets`], or that of the simulator.
+//!
 //! # Guarantees
 //!
 //! A client is one session on one connection to one node. When the connection breaks, when the session ends, or when a
@@ -9,14 +11,14 @@
 //!
 //! # Limits
 //!
-//! A session is carried over to another connection only by a [`RoamingSession`], by [`whole_api`], and by recipes with
+//! A session is carried over to another connection only through a [`RoamingApi`], by [`whole_api`], and by recipes with
 //! the option `resume`. Otherwise it expires, as that of a crashed client does.
 
 mod api;
 mod configuration;
+mod connection;
 mod coordinator;
 mod lease;
-mod link;
 mod lock;
 mod members;
 mod multi;
@@ -28,8 +30,11 @@ mod roaming;
 pub(crate) mod role;
 mod session;
 mod set;
+mod sockets;
 mod sweep;
 mod text;
+#[doc(hidden)]
+pub mod transport;
 mod watch;
 pub(crate) mod whole_api;
 pub(crate) mod wire;
@@ -39,8 +44,8 @@ pub use api::{
     ZooKeeperApi,
 };
 pub use outcome::{ErrorCode, ZooKeeperError};
-use roaming::RoamingSession;
 use session::Session;
+use sockets::{AttendedSocket, PlainSocket};
 pub use whole_api::FrameApi;
 
 use super::operations::{Clients, Operations};
@@ -50,9 +55,9 @@ use super::{Program, Reads};
 /// The protocol, for the list of protocols.
 pub(super) const PROTOCOL: ProtocolInfo = ProtocolInfo {
     clients: |workload, program| {
-        let roaming = || Clients::of(workload, roaming_operations::<RoamingSession>);
+        let roaming = || Clients::of(workload, roaming_operations::<Session<PlainSocket>>);
         let of_frames = || Clients::of(workload, frame_operations::<whole_api::Sockets>);
-        let staying = Clients::of(workload, move |workload| operations::<Session>(workload, program));
+        let staying = Clients::of(workload, move |workload| operations::<Session<AttendedSocket>>(workload, program));
         staying.or_else(roaming).or_else(of_frames)
     },
     command_line: |one, _| format!("zkCli.sh -server {one}"),

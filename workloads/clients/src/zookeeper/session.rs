@@ -1,86 +1,162 @@
-//! A session, and the requests that are made in it.
+//! A session over any [transport](super::transport): its requests, its end, and its way from server to server.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
-
 use super::api::{
-    CreateMode, MultiPart, RESUME_PAUSE, Resumed, SUPER_USER, Stat, WatchKind, WatchReach, ZnodeApi, ZooKeeperApi,
-    create_directory,
+    CreateMode, MultiPart, RESUME_PAUSE, Resumed, RoamingApi, SUPER_USER, Stat, WatchKind, WatchReach, ZnodeApi,
+    ZooKeeperApi, create_directory,
 };
-use super::link::{NoReply, SESSION_EXPIRED, ZooKeeperConnection};
+use super::connection::{ConnectionState, NoReply};
 use super::outcome::{ErrorCode, ZooKeeperError};
-use super::role;
-use super::text::{ReplyText, RequestText};
-use super::wire::{self, ANY_VERSION, Malformed, SessionTicket, op};
+use super::transport::{Answer, AttendedLink, ConnectError, Handshake, Link, Request, SessionConfig, Transport};
+use super::wire::{ANY_VERSION, SessionTicket};
 use crate::coordinator::Watching;
-use crate::session::{self, Connection};
-use crate::tasks::Tasks;
-use crate::{Effect, Role, Target, transcript};
-
-/// A session with one server.
-pub(crate) type Session = session::Session<ZooKeeperChannel>;
-
-/// A connection with its tasks.
-pub(crate) struct ZooKeeperChannel {
-    link: ZooKeeperConnection,
-    /// The number of events that arrived before the latest answer.
-    events_before_answer: u64,
-    address: SocketAddr,
-    last_zxid_seen: i64,
-    /// Set if the session outlives its connection.
-    is_kept: bool,
-    /// Dropping these aborts them, so that nothing more is sent.
-    _tasks: Tasks,
-}
-
-impl ZooKeeperChannel {
-    async fn connect(target: &Target, resumed: Option<(&SessionTicket, i64)>) -> Result<ZooKeeperChannel, String> {
-        let tasks = Tasks::default();
-        Ok(ZooKeeperChannel {
-            link: ZooKeeperConnection::open(target, resumed, &tasks.spawner()).await?,
-            events_before_answer: 0,
-            address: target.address,
-            last_zxid_seen: resumed.map_or(0, |(_, zxid)| zxid),
-            is_kept: resumed.is_some(),
-            _tasks: tasks,
-        })
-    }
-}
-
-#[async_trait]
-impl Connection for ZooKeeperChannel {
-    type Error = ZooKeeperError;
-
-    async fn open(target: &Target) -> Result<ZooKeeperChannel, String> {
-        ZooKeeperChannel::connect(target, None).await
-    }
-
-    fn is_healthy(&self) -> bool {
-        self.is_kept || !self.link.is_closed()
-    }
-
-    fn server(&self) -> Option<SocketAddr> {
-        self.is_kept.then_some(self.address)
-    }
-
-    /// Closes the session, so that its ephemeral nodes go at once.
-    async fn close(self, time_limit: Duration) {
-        let _ = timeout(time_limit, self.link.ask(op::CLOSE, BytesMut::new())).await;
-    }
-
-    async fn role(target: &Target) -> Result<Role, String> {
-        role::ask(target).await
-    }
-}
+use crate::{ClientSession, Effect, wait_limit};
 
 /// A znode without data, which is written to bring a server up to date.
 const BARRIER: &str = "/grudge/barrier";
 
-impl ZnodeApi for Session {
+/// A client that is connected to at most one server at a time.
+pub struct Session<L: Link> {
+    transport: L::Transport,
+    config: SessionConfig,
+    mobility: Mobility,
+    /// The index of the server that it last went to.
+    server: usize,
+    link: Option<L>,
+    ticket: Option<SessionTicket>,
+    last_zxid_seen: i64,
+    /// The end of the current operation.
+    deadline: Duration,
+}
+
+/// What a client outlives.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mobility {
+    /// Nothing: it ends with its connection.
+    Fixed,
+    /// The loss of its connection, after which it can [resume](ZooKeeperApi::resume) its session.
+    Resumable,
+    /// Everything, since it can always [reconnect](RoamingApi::reconnect).
+    Roaming,
+}
+
+impl<L: Link> Session<L> {
+    /// Begins a session with the client's own server.
+    pub async fn open(transport: L::Transport, config: SessionConfig) -> Result<Session<L>, ConnectError> {
+        let mobility = if L::IS_ATTENDED { Mobility::Fixed } else { Mobility::Roaming };
+        let server = config.home;
+        let deadline = transport.now() + config.timeout;
+        let mut session =
+            Session { transport, config, mobility, server, link: None, ticket: None, last_zxid_seen: 0, deadline };
+
+        match session.connect(server, deadline).await {
+            Ok(()) => Ok(session),
+            // Only the workloads that roam tell the ways apart in which a server turns a client away.
+            Err(ConnectError::Closed | ConnectError::Malformed) if L::IS_ATTENDED => Err(ConnectError::Refused),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Starts the time of a new operation.
+    pub fn begin_operation(&mut self) {
+        self.deadline = self.transport.now() + self.config.timeout;
+    }
+
+    /// Returns true if another operation can be performed.
+    pub fn is_alive(&self) -> bool {
+        match self.mobility {
+            Mobility::Fixed => self.link.as_ref().is_some_and(|link| !link.is_lost()),
+            Mobility::Resumable => self.link.is_some(),
+            Mobility::Roaming => true,
+        }
+    }
+
+    /// Closes the session, so that its ephemeral znodes go at once. If that fails, it expires.
+    pub(super) async fn end(&mut self) {
+        let _ = self.ask(Effect::None, Request::CloseSession).await;
+        self.link = None;
+    }
+
+    /// Leaves the present server without a word, and presents the session to another.
+    async fn connect(&mut self, server: usize, deadline: Duration) -> Result<(), ConnectError> {
+        self.link = None;
+        let handshake =
+            Handshake { last_zxid_seen: self.last_zxid_seen, ttl: self.config.ttl, ticket: self.ticket.as_ref() };
+        let opened = L::open(&self.transport, server, handshake, deadline).await;
+
+        // Without a ticket, the next attempt asks for a new session.
+        if matches!(opened, Err(ConnectError::Expired)) {
+            self.ticket = None;
+        }
+
+        let (link, ticket) = opened?;
+        self.link = Some(link);
+        self.ticket = Some(ticket);
+        self.server = server;
+        Ok(())
+    }
+
+    /// Makes one request, and waits for its answer until the operation's time is up.
+    async fn ask(&mut self, effect: Effect, request: Request<'_>) -> Result<Answer, ZooKeeperError> {
+        // The link is put back only if the request cannot be sent later. So it is closed if this future is dropped.
+        let mut link = self.link.take().ok_or(ZooKeeperError::NotSent)?;
+
+        let answer = match link.ask(request, self.deadline).await {
+            Ok(reply) => {
+                // Every reply, an error included, shows the state of the server as of its zxid.
+                self.last_zxid_seen = self.last_zxid_seen.max(reply.zxid);
+                reply.result.map_err(|code| ZooKeeperError::Code(effect, code))
+            }
+            Err(NoReply::Unsent) => Err(ZooKeeperError::NotSent),
+            Err(NoReply::Lost) => Err(ZooKeeperError::ConnectionLost(effect)),
+            Err(NoReply::Malformed) => Err(ZooKeeperError::BadReply(effect)),
+            Err(NoReply::Late) => Err(ZooKeeperError::Timeout(effect)),
+        };
+
+        let keeps_link = match &answer {
+            Ok(_) => true,
+            // A lost link sends nothing, and still has the events that `resume` reports.
+            Err(error) if error.is_disconnection() => self.mobility == Mobility::Resumable,
+            Err(error) => !error.ends_client(),
+        };
+        if keeps_link {
+            self.link = Some(link);
+        }
+        answer
+    }
+
+    /// Closes the connection after an answer that does not fit its request.
+    fn bad_reply(&mut self, effect: Effect) -> ZooKeeperError {
+        self.link = None;
+        ZooKeeperError::BadReply(effect)
+    }
+
+    async fn get_data(&mut self, path: &str, watch: Watching) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
+        match self.ask(Effect::None, Request::GetData { path, watch }).await? {
+            Answer::Data(data, stat) => Ok((data, stat)),
+            _ => Err(self.bad_reply(Effect::None)),
+        }
+    }
+
+    fn granted_ttl(&self) -> Duration {
+        self.ticket.as_ref().map_or(Duration::ZERO, |ticket| ticket.ttl)
+    }
+}
+
+impl<L: Link> ClientSession for Session<L> {
+    type Error = ZooKeeperError;
+
+    async fn sleep(&mut self, time: Duration) {
+        self.transport.sleep_until(self.transport.now() + time).await;
+    }
+
+    fn answered_by(&self) -> Option<String> {
+        (self.mobility != Mobility::Fixed).then(|| self.config.servers[self.server].clone())
+    }
+}
+
+impl<L: Link> ZnodeApi for Session<L> {
     async fn create(
         &mut self,
         effect: Effect,
@@ -88,205 +164,177 @@ impl ZnodeApi for Session {
         data: &[u8],
         mode: CreateMode,
     ) -> Result<(String, Stat), ZooKeeperError> {
-        // A client finds its sequential znode again only by the returned path, so that has to be plausible.
-        let is_named = |created: &str| match mode {
-            CreateMode::Persistent | CreateMode::Ephemeral => !created.is_empty(),
-            CreateMode::PersistentSequential | CreateMode::EphemeralSequential => created.starts_with(path),
-        };
-        let body = self.ask(effect, op::CREATE_WITHOUT_STAT, wire::create(path, data, mode), Ok).await?;
-        let zxid = self.unchecked().map_or(0, |channel| channel.last_zxid_seen);
-
-        let created = wire::created(body, zxid).ok().filter(|(created, _)| is_named(created));
-        created.ok_or(ZooKeeperError::BadReply(effect)).inspect_err(|_| self.end())
+        match self.ask(effect, Request::Create { path, data, mode }).await? {
+            Answer::Created(created, stat) if is_plausible(&created, path, mode) => Ok((created, stat)),
+            _ => Err(self.bad_reply(effect)),
+        }
     }
 
     async fn set_data(&mut self, path: &str, data: &[u8], version: Option<i32>) -> Result<Stat, ZooKeeperError> {
-        let request = wire::set_data(path, data, version.unwrap_or(ANY_VERSION));
-        self.ask(Effect::Write, op::SET_DATA, request, wire::stat).await
+        let version = version.unwrap_or(ANY_VERSION);
+        match self.ask(Effect::Write, Request::SetData { path, data, version }).await? {
+            Answer::Stat(stat) => Ok(stat),
+            _ => Err(self.bad_reply(Effect::Write)),
+        }
     }
 
     async fn data(&mut self, path: &str) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
-        let (data, stat) =
-            self.ask(Effect::None, op::GET_DATA, wire::read_request(path, Watching::No), wire::data).await?;
-        Ok((data.to_vec(), stat))
+        self.get_data(path, Watching::No).await
     }
 }
 
-impl ZooKeeperApi for Session {
+/// Checks the path of a created znode. A client finds its sequential znode again only by that.
+fn is_plausible(created: &str, requested: &str, mode: CreateMode) -> bool {
+    match mode {
+        CreateMode::Persistent | CreateMode::Ephemeral => !created.is_empty(),
+        CreateMode::PersistentSequential | CreateMode::EphemeralSequential => created.starts_with(requested),
+    }
+}
+
+impl<L: AttendedLink> ZooKeeperApi for Session<L> {
     async fn multi(&mut self, parts: &[MultiPart]) -> Result<Option<i64>, ZooKeeperError> {
-        let result = self.ask(Effect::Write, op::MULTI, wire::multi(parts), wire::multi_result).await?;
-        result.map_err(|code| ZooKeeperError::Code(Effect::Write, ErrorCode(code)))
+        match self.ask(Effect::Write, Request::Multi(parts)).await? {
+            Answer::Multi(result) => result.map_err(|code| ZooKeeperError::Code(Effect::Write, code)),
+            _ => Err(self.bad_reply(Effect::Write)),
+        }
     }
 
     async fn create_swept(&mut self, path: &str, ttl: Option<Duration>) -> Result<(), ZooKeeperError> {
-        let (op, request) = match ttl {
-            Some(ttl) => (op::CREATE_TTL, wire::create_with_ttl(path, ttl)),
-            None => (op::CREATE_CONTAINER, wire::create_container(path)),
-        };
-        self.ask(Effect::Write, op, request, |_| Ok(())).await
+        self.ask(Effect::Write, Request::CreateSwept { path, ttl }).await.map(drop)
     }
 
     async fn add_watch(&mut self, path: &str, reach: WatchReach) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::ADD_WATCH, wire::add_watch(path, reach), |_| Ok(())).await
+        self.ask(Effect::None, Request::AddWatch { path, reach }).await.map(drop)
     }
 
     async fn reconfigure(&mut self, members: &str, version: i64) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::AUTH, wire::authenticate(SUPER_USER), |_| Ok(())).await?;
-        self.ask(Effect::Write, op::RECONFIG, wire::reconfig(members, version), |_| Ok(())).await
+        self.ask(Effect::None, Request::Authenticate { credential: SUPER_USER }).await?;
+        self.ask(Effect::Write, Request::Reconfig { members, version }).await.map(drop)
     }
 
     async fn delete(&mut self, path: &str) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::Write, op::DELETE, wire::at_version(path, ANY_VERSION), |_| Ok(())).await
+        self.ask(Effect::Write, Request::Delete { path }).await.map(drop)
     }
 
     async fn children(&mut self, path: &str, watch: Watching) -> Result<Vec<String>, ZooKeeperError> {
-        self.ask(Effect::None, op::GET_CHILDREN, wire::read_request(path, watch), wire::children).await
+        match self.ask(Effect::None, Request::GetChildren { path, watch }).await? {
+            Answer::Children(names) => Ok(names),
+            _ => Err(self.bad_reply(Effect::None)),
+        }
     }
 
     async fn sync(&mut self, path: &str) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::SYNC, wire::sync(path), |_| Ok(())).await
+        self.ask(Effect::None, Request::Sync { path }).await.map(drop)
     }
 
-    /// Writes, since a quorum has to accept that. `sync` is not enough: Apache's leader answers it alone, even if it
-    /// was cut off and replaced and does not know it yet.
-    async fn sync_with_quorum(&mut self, _: &str) -> Result<(), ZooKeeperError> {
-        match self.touch_barrier().await {
-            Err(error) if error.is_no_node() => {
-                create_directory(self, BARRIER).await?;
-                self.touch_barrier().await
-            }
-            result => result,
+    async fn sync_with_quorum(&mut self, path: &str) -> Result<(), ZooKeeperError> {
+        if L::Transport::SYNC_PASSES_QUORUM {
+            return self.sync(path).await;
         }
+
+        // A quorum has to accept a write. No history records this one, so it counts as having no effect.
+        let touch = Request::SetData { path: BARRIER, data: b"", version: ANY_VERSION };
+        match self.ask(Effect::None, touch).await {
+            Err(error) if error.is_no_node() => create_directory(self, BARRIER).await?,
+            result => return result.map(drop),
+        }
+        self.ask(Effect::None, touch).await.map(drop)
     }
 
     async fn watch_data(&mut self, path: &str) -> Result<(Vec<u8>, Stat), ZooKeeperError> {
-        let (data, stat) =
-            self.ask(Effect::None, op::GET_DATA, wire::read_request(path, Watching::Yes), wire::data).await?;
-        Ok((data.to_vec(), stat))
+        self.get_data(path, Watching::Yes).await
     }
 
     async fn watch_node(&mut self, path: &str) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::EXISTS, wire::read_request(path, Watching::Yes), wire::stat).await.map(drop)
+        self.ask(Effect::None, Request::WatchNode { path }).await.map(drop)
     }
 
     async fn set_watches(&mut self, zxid: i64, kind: WatchKind, paths: &[String]) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::SET_WATCHES, wire::set_watches(zxid, kind, paths), |_| Ok(())).await
+        self.ask(Effect::None, Request::SetWatches { zxid, kind, paths }).await.map(drop)
     }
 
     async fn event(&mut self, max_wait: Duration) -> Result<Option<String>, ZooKeeperError> {
-        let end = self.end_of_wait(max_wait);
-        let channel = self.connection().ok_or(ZooKeeperError::NotSent)?;
-
-        match timeout_at(end, channel.link.event()).await {
-            Ok(Some(path)) => {
-                transcript::event(format_args!("WatchedEvent path={path:?}"));
-                Ok(Some(path))
-            }
-            Ok(None) => Err(ZooKeeperError::ConnectionLost(Effect::None)),
-            Err(_) => Ok(None),
-        }
+        let operation_start = self.deadline - self.config.timeout;
+        let end = operation_start + wait_limit(max_wait, self.config.timeout);
+        self.link.as_mut().ok_or(ZooKeeperError::NotSent)?.event(end).await
     }
 
     fn earlier_events(&mut self) -> Vec<String> {
-        self.unchecked().map(|channel| channel.link.first_events(channel.events_before_answer)).unwrap_or_default()
+        let Some(link) = &self.link else { return Vec::new() };
+        link.with_state(ConnectionState::take_earlier_events)
     }
 
     fn session_timeout(&mut self) -> Duration {
-        self.unchecked().map(|channel| channel.link.ticket.ttl).unwrap_or_default()
+        self.granted_ttl()
     }
 
     fn abandon(&mut self) {
-        self.end();
+        self.link = None;
     }
 
     fn keep_session(&mut self) -> i64 {
-        let Some(channel) = self.unchecked() else { return 0 };
-        channel.is_kept = true;
-        channel.link.ticket.session
+        self.mobility = Mobility::Resumable;
+        if let Some(link) = &mut self.link {
+            link.keep_client();
+        }
+        self.ticket.as_ref().map_or(0, |ticket| ticket.session)
     }
 
     async fn resume(&mut self) -> Result<Resumed, ZooKeeperError> {
-        let old = self.unchecked().ok_or(ZooKeeperError::NotSent)?;
-        let resumed = Resumed { zxid: old.last_zxid_seen, events: old.link.first_events(u64::MAX) };
-        let ticket = old.link.ticket.clone();
-        let address = old.address;
+        let events = self.link.take().ok_or(ZooKeeperError::NotSent)?.with_state(ConnectionState::take_all_events);
+        let mut server = self.server;
 
-        let channel = self.find_server(address, &ticket, resumed.zxid).await.inspect_err(|_| self.end())?;
-        self.replace(channel);
-        Ok(resumed)
-    }
-}
+        while self.transport.now() < self.deadline {
+            server = (server + 1) % self.config.servers.len();
 
-impl Session {
-    /// Presents a session to the servers after `last` in turn, until the operation's time is up.
-    async fn find_server(
-        &self,
-        last: SocketAddr,
-        ticket: &SessionTicket,
-        zxid: i64,
-    ) -> Result<ZooKeeperChannel, ZooKeeperError> {
-        let target = self.target();
-        let all = target.cluster.iter().map(|peer| peer.address);
-        let later = all.clone().skip_while(|address| *address != last).skip(1);
-        let in_turn: Vec<SocketAddr> = later.chain(all.take_while(|address| *address != last)).chain([last]).collect();
-
-        for address in in_turn.into_iter().cycle().take_while(|_| Instant::now() < self.deadline()) {
             // A server that is paused must not use up the time of the others.
-            let limit = self.deadline().min(Instant::now() + target.timeout / 4);
-            let other = Target { address, ..target.clone() };
-
-            match timeout_at(limit, ZooKeeperChannel::connect(&other, Some((ticket, zxid)))).await {
-                Ok(Ok(channel)) => return Ok(channel),
-                Ok(Err(token)) if token == SESSION_EXPIRED => {
+            let limit = self.deadline.min(self.transport.now() + self.config.timeout / 4);
+            match self.connect(server, limit).await {
+                Ok(()) => {
+                    self.keep_session();
+                    return Ok(Resumed { zxid: self.last_zxid_seen, events });
+                }
+                Err(ConnectError::Expired) => {
                     return Err(ZooKeeperError::Code(Effect::None, ErrorCode::SESSION_EXPIRED));
                 }
-                _ => sleep(RESUME_PAUSE).await,
+                Err(_) => self.sleep(RESUME_PAUSE).await,
             }
         }
         Err(ZooKeeperError::Timeout(Effect::None))
     }
+}
 
-    /// Writes the barrier znode. No history records it, so the write counts as having no effect.
-    async fn touch_barrier(&mut self) -> Result<(), ZooKeeperError> {
-        self.ask(Effect::None, op::SET_DATA, wire::set_data(BARRIER, b"", ANY_VERSION), wire::stat).await.map(drop)
+impl<L: Link> RoamingApi for Session<L> {
+    async fn reconnect(&mut self, steps: usize) -> Result<String, &'static str> {
+        self.server = (self.server + steps) % self.config.servers.len();
+        self.connect(self.server, self.deadline).await.map_err(ConnectError::token)?;
+        Ok(self.config.servers[self.server].clone())
     }
 
-    /// Makes one request, waits for its answer until the operation's time is up, and reads it.
-    async fn ask<T>(
-        &mut self,
-        effect: Effect,
-        op: i32,
-        body: BytesMut,
-        read: impl FnOnce(Bytes) -> Result<T, Malformed>,
-    ) -> Result<T, ZooKeeperError> {
-        let deadline = self.deadline();
-        let channel = self.connection().ok_or(ZooKeeperError::NotSent)?;
+    fn last_zxid_seen(&self) -> i64 {
+        self.last_zxid_seen
+    }
 
-        transcript::request(RequestText { op, body: &body });
-        let reply = timeout_at(deadline, channel.link.ask(op, body)).await;
-        if let Ok(Ok(reply)) = &reply {
-            transcript::answer(ReplyText { op, error: reply.error, zxid: reply.zxid, body: &reply.body });
-        }
+    async fn open_another(&self, timeout: Duration) -> Result<Session<L>, &'static str> {
+        let config = SessionConfig { ttl: timeout, ..self.config.clone() };
+        let mut other = Session { transport: self.transport.clone(), config, link: None, ticket: None, ..*self };
+        other.connect(self.server, self.deadline).await.map_err(ConnectError::token)?;
+        Ok(other)
+    }
 
-        // Events and answers reach the client by different channels. This count restores their order.
-        if let (Ok(Ok(reply)), Some(channel)) = (&reply, self.unchecked()) {
-            channel.events_before_answer = reply.events_before;
-            channel.last_zxid_seen = channel.last_zxid_seen.max(reply.zxid);
-        }
+    fn share_deadline(&mut self, other: &Session<L>) {
+        self.deadline = other.deadline;
+    }
 
-        let answered = match reply {
-            Ok(Ok(answer)) if answer.error != 0 => Err(ZooKeeperError::Code(effect, ErrorCode(answer.error))),
-            Ok(Ok(answer)) => read(answer.body).map_err(|Malformed| ZooKeeperError::BadReply(effect)),
-            Ok(Err(NoReply::Unsent)) => Err(ZooKeeperError::NotSent),
-            Ok(Err(NoReply::Lost)) => Err(ZooKeeperError::ConnectionLost(effect)),
-            Ok(Err(NoReply::Malformed)) => Err(ZooKeeperError::BadReply(effect)),
-            Err(_) => Err(ZooKeeperError::Timeout(effect)),
-        };
+    fn session_timeout(&self) -> Duration {
+        self.granted_ttl()
+    }
 
-        let is_kept = self.unchecked().is_some_and(|channel| channel.is_kept);
-        if answered.as_ref().is_err_and(|error| error.ends_client() && !(is_kept && error.is_disconnection())) {
-            self.end();
-        }
-        answered
+    fn now(&self) -> Duration {
+        self.transport.now()
+    }
+
+    async fn close_session(&mut self) -> Result<(), ZooKeeperError> {
+        self.ask(Effect::Write, Request::CloseSession).await.map(drop)
     }
 }

@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Formatter};
 use bytes::{Buf, Bytes};
 
 use super::api::Stat;
+use super::connection::Reply;
 use super::outcome::ErrorCode;
 use super::wire::{self, Malformed, op, take_buffer};
 use crate::transcript::Quoted;
@@ -22,9 +23,7 @@ pub(super) struct RequestText<'b> {
 /// Shows the reply to a request.
 pub(super) struct ReplyText<'b> {
     pub op: i32,
-    pub error: i32,
-    pub zxid: i64,
-    pub body: &'b Bytes,
+    pub reply: &'b Reply<Bytes>,
 }
 
 impl Display for RequestText<'_> {
@@ -38,9 +37,13 @@ impl Display for RequestText<'_> {
 
 impl Display for ReplyText<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let result = if self.error == 0 { result(self.op, self.body.clone()) } else { Ok(error(self.error)) };
-        let text = result.unwrap_or_else(|Malformed| format!("malformed: {}", Quoted(self.body)));
-        write!(f, "{text} (zxid {:#x})", self.zxid)
+        let text = match &self.reply.result {
+            Ok(body) => {
+                result(self.op, body.clone()).unwrap_or_else(|Malformed| format!("malformed: {}", Quoted(body)))
+            }
+            Err(code) => error(code.0),
+        };
+        write!(f, "{text} (zxid {:#x})", self.reply.zxid)
     }
 }
 
@@ -160,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_malformed_reply_is_shown_as_it_came() {
-        let reply = ReplyText { op: op::GET_DATA, error: 0, zxid: 17, body: &Bytes::from_static(b"what") };
+        let reply = ReplyText { op: op::GET_DATA, reply: &Reply { zxid: 17, result: Ok(Bytes::from_static(b"what")) } };
         assert_eq!(reply.to_string(), "malformed: \"what\" (zxid 0x11)");
     }
 }

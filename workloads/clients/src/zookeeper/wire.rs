@@ -14,11 +14,11 @@ pub(crate) const MAX_FRAME_BYTES: usize = 2 << 20;
 /// The length of a session's password.
 const PASSWORD_BYTES: usize = 16;
 /// The permissions to read, write, create, delete and administer.
-const ALL_PERMISSIONS: i32 = 31;
+pub const ALL_PERMISSIONS: i32 = 31;
 /// The length of a stat, which has eleven numbers.
 const STAT_BYTES: usize = 68;
 /// The expected version that matches every version of a znode.
-pub(super) const ANY_VERSION: i32 = -1;
+pub const ANY_VERSION: i32 = -1;
 
 /// The opcodes of requests.
 pub(super) mod op {
@@ -59,7 +59,8 @@ pub(super) mod op {
 /// Reserved xids: watch events, pings and logins.
 pub(super) mod xid {
     pub(in super::super) const EVENT: i32 = -1;
-    pub(in super::super) const PING: i32 = -2;
+    /// The xid of pings and their replies.
+    pub const PING: i32 = -2;
     pub(in super::super) const AUTH: i32 = -4;
 }
 
@@ -69,11 +70,13 @@ pub(crate) struct Malformed;
 
 /// A session as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SessionTicket {
-    pub(crate) session: i64,
-    pub(crate) password: Bytes,
+pub struct SessionTicket {
+    /// Its number.
+    pub session: i64,
+    /// The secret with which it is resumed.
+    pub password: Bytes,
     /// The session timeout, which the server decides.
-    pub(crate) ttl: Duration,
+    pub ttl: Duration,
 }
 
 /// The header of every reply.

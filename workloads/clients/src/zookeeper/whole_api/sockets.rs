@@ -13,7 +13,7 @@ use super::FrameApi;
 use crate::access::Stream;
 use crate::operations::RealSession;
 use crate::zookeeper::outcome::ZooKeeperError;
-use crate::zookeeper::{role, wire};
+use crate::zookeeper::{role, sockets, wire};
 use crate::{ClientSession, Effect, Peer, Role, Target};
 
 pub(in crate::zookeeper) struct Sockets {
@@ -47,14 +47,7 @@ impl ClientSession for Sockets {
 impl RealSession for Sockets {
     /// Connects to nothing, since operations do that.
     async fn open(target: &Target) -> Result<Sockets, String> {
-        let home = Peer { node: target.node.clone(), address: target.address };
-        let mut servers = target.cluster.to_vec();
-
-        // A target need not list its own node.
-        match servers.iter().position(|server| *server == home) {
-            Some(position) => servers.rotate_left(position),
-            None => servers.insert(0, home),
-        }
+        let servers = sockets::servers(target);
         Ok(Sockets { target: target.clone(), servers, links: [None, None], last_server: 0, deadline: Instant::now() })
     }
 

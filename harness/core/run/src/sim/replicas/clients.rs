@@ -63,7 +63,12 @@ where
         loop {
             session.begin();
             let outcome = operations.perform(&mut session, &invocation).await.unwrap_or_else(Into::into);
-            let reached = session.alive() || !matches!(outcome, Outcome::Fail { .. });
+            let is_alive = session.alive();
+            if !is_alive {
+                io.end();
+            }
+
+            let reached = is_alive || !matches!(outcome, Outcome::Fail { .. });
             io.complete(Completed { outcome, reached, node: session.answered_by() });
             invocation = io.next_operation().await;
         }

@@ -6,8 +6,10 @@ use grudge_nodes::replica::address::HostPort;
 use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::znode::{ClientOp, Connect, MemberChange, Reconfig, ZkReplica, ZkRequest};
 use grudge_testbed::fault::Standing;
+use grudge_workloads::client::zookeeper::SUPER_USER;
+use grudge_workloads::client::zookeeper::transport::Request;
 
-use super::api::become_super_user;
+use super::convert;
 use crate::sim::replicas::protocol::Administrator;
 
 const CLIENT_PORT: u16 = 2181;
@@ -75,7 +77,7 @@ impl Administrator<ZkReplica> for ZooKeeperAdministrator {
         let from_version = known.version.0.cast_signed();
         vec![
             ZkRequest::Connect(Connect { last_zxid_seen: 0, timeout_ms: 0, resume: None }),
-            ZkRequest::Op { xid: 1, op: become_super_user() },
+            ZkRequest::Op { xid: 1, op: convert::request(Request::Authenticate { credential: SUPER_USER }) },
             ZkRequest::Op { xid: 2, op: ClientOp::Reconfig(Reconfig { change, from_version }) },
         ]
     }

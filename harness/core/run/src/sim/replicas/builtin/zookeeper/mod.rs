@@ -1,20 +1,22 @@
 //! The tree of znodes with ZooKeeper's API.
 
-mod api;
+mod attended;
+mod convert;
 mod frames;
 mod members;
-mod roaming;
+mod transport;
 
-use api::ZooKeeperSession;
+use attended::AttendedConnection;
 use frames::FrameSession;
 use grudge_nodes::protocols::zab::backup;
 use grudge_nodes::runtime::sim::World;
 use grudge_nodes::stores::znode;
 use grudge_testbed::console::exit::Failure;
 use grudge_workloads::client;
+use grudge_workloads::client::zookeeper::transport::Session;
 use grudge_workloads::registry::Protocol;
 use members::ZooKeeperAdministrator;
-use roaming::RoamingSession;
+use transport::PlainConnection;
 
 use crate::sim::replicas::ReplicaTest;
 use crate::sim::replicas::client_io::{ClientIo, Task};
@@ -40,10 +42,12 @@ impl SimReplica for znode::ZkReplica {
         }
 
         match client::zookeeper::operations(workload.name, workload.program) {
-            Some(operations) => clients::run::<_, ZooKeeperSession>(io, limits, workload.options, operations),
+            Some(operations) => {
+                clients::run::<_, Session<AttendedConnection>>(io, limits, workload.options, operations)
+            }
             None => {
                 let operations = client::zookeeper::roaming_operations(workload.name).expect(SUPPORTED);
-                clients::run::<_, RoamingSession>(io, limits, workload.options, operations)
+                clients::run::<_, Session<PlainConnection>>(io, limits, workload.options, operations)
             }
         }
     }
