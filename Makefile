@@ -1,6 +1,6 @@
 # make demo        installs what is missing, builds, and breaks a five-node cluster for half a minute
-# make quick       the loop of a contributor: formatting, and the tests without clusters of the crates that have changed,
-#                  or of CRATE=checkers, nodes, workloads or harness
+# make quick       the loop of a contributor: formatting, and the short tests of the crates that have changed,
+#                  or of those in a folder: CRATE=nodes/raft
 # make test        the tests that decide if a change may land; installs what they need first.
 #                  make test GRUDGE_REQUIRE= installs only the runner, skips the tests that lack something, and lists them
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
@@ -179,11 +179,13 @@ package: cargo
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
 GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry
 
-# Every target builds the same tests, so that none compiles what another has compiled already.
+# These targets build the same tests, so that none compiles what another has compiled already.
 TESTS := --workspace --locked --lib --tests
 
 test test-long: export PATH := $(CURDIR)/target/python/bin:$(PATH)
 test test-long: export GRUDGE_REQUIRE := $(GRUDGE_REQUIRE)
+# Most tests wait more than they compute, so several run on each core.
+test test-long: export NEXTEST_TEST_THREADS ?= $(shell echo $$((4 * $$(nproc))))
 test test-long: export GRUDGE_SKIPPED := $(CURDIR)/target/skipped-tests
 # Regression tests repeat their cases; the long tests explore new ones.
 test: export PROPTEST_RNG_SEED ?= 1
@@ -197,13 +199,8 @@ test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; $(RUN)
 	cargo test --workspace --locked --doc $(SETTINGS)
 
-# The crates with uncommitted changes, or else all.
-CRATES := checkers nodes workloads harness
-CRATE ?= $(or $(shell git status --porcelain -- $(CRATES) 2>/dev/null | cut -c 4- | tr -d '"' | cut -d / -f 1 | sort -u),$(CRATES))
-PACKAGES = $(subst grudge-harness*,grudge grudge-core grudge-linux grudge-reports grudge-testbed grudge-world,$(patsubst %,grudge-%*,$(CRATE)))
-
-quick: nextest fmt
-	cargo nextest run $(TESTS) --profile quick $(foreach package,$(PACKAGES),--filterset 'package($(package))')
+quick: nextest
+	.ci/quick $(CRATE)
 
 # It begins with the workspace's versions of the libraries.
 .PHONY: example
