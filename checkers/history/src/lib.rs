@@ -38,6 +38,8 @@ mod recording;
 pub mod rules;
 mod schema;
 mod selected;
+#[doc(hidden)]
+pub mod shared_sort;
 mod spelling;
 mod tape;
 mod text;

@@ -12,6 +12,7 @@ use grudge_checkers_core::profile::OrderUse;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::log::OperationLog;
 use grudge_checkers_history::order::OpId;
+use grudge_checkers_history::shared_sort::SharedSort;
 use grudge_checkers_history::{Event, History, Kind, Operation};
 use grudge_checkers_linearizability::model::{CasRegister, Data, Datum, Meaning, Model};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -143,7 +144,7 @@ pub(super) fn set_writes(log: &mut OperationLog, criterion: &Criterion, assumpti
     let unnamed = data.intern(&INITIAL.into());
 
     let mut keys: Vec<(String, KeyValues)> = collect(log, criterion, assumptions, &mut data).into_iter().collect();
-    keys.sort_by(|(one, _), (other, _)| one.cmp(other));
+    keys.shared_sort_by(|(one, _), (other, _)| one.cmp(other));
 
     for (key, KeyValues { written, found, proven, overwritten, has_refusal, .. }) in keys {
         // A value that nobody wrote can only be the first. Otherwise it is any that was found before it was overwritten.

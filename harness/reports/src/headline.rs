@@ -1,6 +1,7 @@
 //! The result of a run in one short sentence: the anomaly, the node that showed it, and the faults of that time.
 
 use grudge_checkers::diagnosis::ReadAnomaly;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Effect, Event, Kind};
 use grudge_checkers::transactions::Class;
 use grudge_checkers::verdict::{Verdict, Witness};
@@ -138,9 +139,9 @@ impl Results {
         let node = self.failing_node();
         let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
         let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
-        faults.sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
+        faults.shared_sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
         faults.truncate(MAX_FAULTS);
-        faults.sort_by(|one, other| one.start.total_cmp(&other.start));
+        faults.shared_sort_by(|one, other| one.start.total_cmp(&other.start));
 
         let (in_force, ended): (Vec<_>, Vec<_>) = faults.into_iter().partition(is_in_force);
         let clause = |word: &str, spans: &[&FaultSpan], tense| match spans {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_testbed::cluster::last_words;
 use grudge_testbed::cluster::log_text::readable;
 use grudge_testbed::console::text::plain;
@@ -77,7 +78,7 @@ impl<'r> LeadUp<'r> {
 
         // Lines of one read have the same time, and the sort keeps their order.
         chosen.reverse();
-        chosen.sort_by_key(|line| line.time);
+        chosen.shared_sort_by_key(|line| line.time);
         chosen
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::names::{listed, shortened};
 use grudge_testbed::spec::exhibit::{Exhibit, ExhibitFiles, ExhibitKind, PublicReport, RunRole};
@@ -65,7 +66,7 @@ impl LoggedLine {
     /// Finds a text in the logs of a run. It may span lines, as a stack trace does; the last one is returned.
     pub fn find(text: &LinePattern, run: &RunFolder) -> Option<LoggedLine> {
         let mut nodes: Vec<_> = fs::read_dir(run.nodes()).into_iter().flatten().flatten().collect();
-        nodes.sort_by_key(fs::DirEntry::file_name);
+        nodes.shared_sort_by_key(fs::DirEntry::file_name);
 
         nodes.iter().find_map(|node| {
             let log = fs::read(node.path().join("log")).ok()?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Event, History, Kind, Operation, Outcome, Process};
 use grudge_workloads::client::maelstrom::without_quotation;
 use hdrhistogram::Histogram;
@@ -37,7 +38,7 @@ impl Operations {
     /// Returns the most frequent errors with their numbers, and the number of all others.
     pub fn frequent_errors(&self, limit: usize) -> String {
         let mut errors: Vec<_> = self.errors.iter().collect();
-        errors.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        errors.shared_sort_by_key(|(_, count)| std::cmp::Reverse(**count));
 
         let mut parts: Vec<String> =
             errors.iter().take(limit).map(|(token, count)| format!("{token} {count}")).collect();

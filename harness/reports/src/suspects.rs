@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use grudge_checkers::history::Event;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_testbed::console::names::counted;
 
 use super::plot::seconds;
@@ -54,7 +55,7 @@ impl Results {
             self.faults_until(*period.end()).partition(|span| span.end.is_some_and(|end| end < *period.start()));
 
         let ended = |span: &FaultSpan| span.end.unwrap_or(span.start);
-        earlier.sort_by(|one, other| ended(other).total_cmp(&ended(one)));
+        earlier.shared_sort_by(|one, other| ended(other).total_cmp(&ended(one)));
         let recent = earlier.iter().take_while(|span| ended(span) >= period.start() - SHORTLY_BEFORE).count();
 
         // What a fault has broken may show much later, so the last one counts if there is no other suspect.
@@ -67,7 +68,7 @@ impl Results {
         });
 
         let mut suspects = [earlier, during].concat();
-        suspects.sort_by(|one, other| one.start.total_cmp(&other.start));
+        suspects.shared_sort_by(|one, other| one.start.total_cmp(&other.start));
         suspects
     }
 }

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use grudge_checkers::diagnosis::Diagnosis;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Event, Kind, Process};
 use serde_json::{Value, json};
 
@@ -284,7 +285,7 @@ impl Generator<Invocation> for FinalReads {
         let is_own = |key: u64| key % self.nodes as u64 == (worker.0 % self.nodes) as u64;
         let batches = || {
             let mut all = Vec::from_iter(keys.written.iter().copied());
-            all.sort_by_key(|key| Reverse((is_own(*key), *key)));
+            all.shared_sort_by_key(|key| Reverse((is_own(*key), *key)));
             all.chunks(self.access.batch_size()).map(<[u64]>::to_vec).collect()
         };
         if let Some(batch) = self.reads.next(now, worker, batches) {

@@ -14,6 +14,7 @@ use super::times::LATEST;
 use super::widening::Widening;
 use crate::Kind;
 use crate::order::{Edge, Interval, OpId, Relation};
+use crate::shared_sort::SharedSort;
 
 /// The most calls from which edges lead directly to one that follows. More are joined by a [hub](ClientOrder::hubs).
 const MAX_DIRECT: usize = 16;
@@ -219,7 +220,7 @@ impl OperationLog {
 
         let is_preferred = |call: &Call| preferred.iter().any(|op| self.op(*op).client == self.op(call.node).client);
         let mut pair = worst.max_by_key(|pair| (is_preferred(&pair[0]), length(pair)))?;
-        pair.sort_by_key(|call| call.start);
+        pair.shared_sort_by_key(|call| call.start);
 
         let [earlier, later] = pair.map(|call| self.place(call.node));
         Some(format!("{earlier} and {later}"))

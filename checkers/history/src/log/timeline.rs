@@ -10,6 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::OperationLog;
 use super::store::NONE;
 use crate::order::{HappenedBefore, OpId, Progress};
+use crate::shared_sort::SharedSort;
 use crate::{Event, History, Kind, Process, ReadError, Tape};
 
 /// An event of a timeline.
@@ -309,7 +310,7 @@ fn sorted(
     // Each file is mostly in order, and the stable sort merges such runs in linear time.
     calls.sort_by_key(|op| (times(*op)[0], is_late(*op).then(|| times(*op)[1]), *op));
     returns.sort_by_key(ret);
-    faults.sort_by_key(fault);
+    faults.shared_sort_by_key(fault);
 
     let mut moments = Vec::with_capacity(2 * calls.len() + faults.len());
     let of_clients = merged(calls.iter().map(call), returns.iter().map(ret));

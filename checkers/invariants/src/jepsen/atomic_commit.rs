@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use grudge_checkers_core::diagnosis::ViolationName;
 use grudge_checkers_core::profile::{OrderUse, Profile};
+use grudge_checkers_history::shared_sort::SharedSort;
 use grudge_checkers_history::{Operation, Outcome};
 use serde::Deserialize;
 
@@ -90,7 +91,7 @@ pub fn blocking_windows<'h>(operations: &[Operation<'h>]) -> Vec<BlockingWindow<
     }
 
     let mut windows: Vec<_> = windows.into_values().collect();
-    windows.sort_by_key(|window| std::cmp::Reverse(window.length()));
+    windows.shared_sort_by_key(|window| std::cmp::Reverse(window.length()));
     windows
 }
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use grudge_checkers_core::diagnosis::{ReadAnomaly, Violation};
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::shared_sort::SharedSort;
 use grudge_checkers_history::{Operation, Outcome, by_key};
 
 use super::LocalReads;
@@ -82,7 +83,7 @@ pub(super) fn of(history: &PairedHistory<'_>, local: LocalReads) -> Result<SetAn
     }
 
     let mut worst: Vec<_> = worst.into_values().collect();
-    worst.sort_by_key(WorstViolation::rank);
+    worst.shared_sort_by_key(WorstViolation::rank);
     let detail = worst.first().filter(|worst| worst.is_undone()).map(|_| ReadAnomaly::Undone);
 
     let mut examples = worst.into_iter().map(|worst| (worst.anomaly(), worst.witness(&counts)));

@@ -1,6 +1,7 @@
 //! Chooses the calls on which the [name of an anomaly](super::anomaly) depends, so that they are read together with the
 //! counterexample, and a long history need not be parsed again.
 
+use grudge_checkers_history::shared_sort::SharedSort;
 use rustc_hash::FxHashMap;
 
 use super::anomaly::MAX_OUTDATED;
@@ -63,11 +64,11 @@ pub(super) fn choose<M: Model>(
     chosen.extend(earlier.max_by_key(|call| call.start).map(place));
 
     for Mentions { producers, later_observers } in mentions.values_mut() {
-        producers.sort_by_key(|producer| producer.start);
+        producers.shared_sort_by_key(|producer| producer.start);
         chosen.extend(producers.iter().take(shown.len() + 1));
         chosen.extend(later_observers.last());
 
-        later_observers.sort_by_key(|observer| observer.ret);
+        later_observers.shared_sort_by_key(|observer| observer.ret);
         chosen.extend(later_observers.iter().take(MAX_OUTDATED));
     }
 

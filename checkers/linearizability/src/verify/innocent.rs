@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use grudge_checkers_history::Operation;
+use grudge_checkers_history::shared_sort::SharedSort;
 
 use super::Replay;
 
@@ -47,7 +48,7 @@ impl Remaining {
 /// Tells whether the required candidates have a legal order with some of the others; none if `steps` were not enough.
 pub(super) fn exists<R: Replay>(object: &R, candidates: &[Candidate<'_>], mut steps: u64) -> Option<bool> {
     let mut candidates = candidates.to_vec();
-    candidates.sort_by_key(|candidate| candidate.operation.call);
+    candidates.shared_sort_by_key(|candidate| candidate.operation.call);
     let last_required = candidates.iter().rposition(|candidate| candidate.is_required);
 
     let all = Remaining { pending: Vec::new(), next: 0 }.advanced(&candidates);

@@ -3,6 +3,7 @@
 //! Simulated runs have no recorded requests and answers, so their steps only name operations and values.
 
 use grudge_checkers::diagnosis::ReadAnomaly;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::mentions::{self, Mention};
 use grudge_testbed::console::names::{capitalized, counted};
@@ -58,7 +59,7 @@ impl Story {
         story.add_operations(run);
         story.add_ending(run);
 
-        story.steps.sort_by(|one, other| one.second.total_cmp(&other.second));
+        story.steps.shared_sort_by(|one, other| one.second.total_cmp(&other.second));
         story
     }
 

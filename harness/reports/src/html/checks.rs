@@ -1,6 +1,7 @@
 //! The sections with the result of each check, and its counterexample.
 
 use grudge_checkers::checker::Checker;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Event, History, Kind};
 use grudge_checkers::timeline::{self, Band};
 use grudge_checkers::transactions::{self, Cycle, Promise};
@@ -145,7 +146,7 @@ fn bands(events: &[Event], results: &Results) -> Vec<Band> {
     });
 
     let mut bands: Vec<_> = own.chain(shared).collect();
-    bands.sort_by_key(|band| band.start);
+    bands.shared_sort_by_key(|band| band.start);
     bands
 }
 

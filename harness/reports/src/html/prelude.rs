@@ -1,6 +1,7 @@
 //! The section with what happened just before a violation: faults, elections and log lines, with links to the files.
 
 use grudge_checkers::history::Event;
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::verdict::Witness;
 use grudge_testbed::console::names::capitalized;
 use grudge_testbed::console::text::plain;
@@ -44,7 +45,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let last = happenings.iter().map(|happening| happening.second).filter(|_| run.results.crash().is_some());
     let ending = moment.map(|moment| violation(run, last.fold(moment, f64::max)));
     happenings.extend(ending);
-    happenings.sort_by(|one, other| one.second.total_cmp(&other.second));
+    happenings.shared_sort_by(|one, other| one.second.total_cmp(&other.second));
 
     let rows = html! {
         @for Happening { second, node, what } in happenings {
@@ -162,6 +163,6 @@ fn nearby<'r>(run: &RunView<'r>, event: &Event) -> Vec<&'r Event> {
 
     let shown = calls.iter().skip(at.saturating_sub(NEARBY_CALLS)).take(2 * NEARBY_CALLS);
     let mut events: Vec<_> = shown.flat_map(|call| [call.invoke].into_iter().chain(call.completion)).collect();
-    events.sort_by_key(|event| event.index);
+    events.shared_sort_by_key(|event| event.index);
     events
 }

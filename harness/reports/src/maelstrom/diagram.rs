@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::text::plain;
 use grudge_testbed::store::messages::{Fate, MessageRecord};
@@ -105,7 +106,7 @@ impl Diagram {
     fn lanes(&self) -> Vec<&str> {
         let parties = self.messages.iter().flat_map(|message| [lane_of(&message.from), lane_of(&message.to)]);
         let mut lanes: Vec<&str> = BTreeSet::from_iter(parties).into_iter().collect();
-        lanes.sort_by_key(|lane| (*lane != CLIENTS, lane.len()));
+        lanes.shared_sort_by_key(|lane| (*lane != CLIENTS, lane.len()));
         lanes
     }
 
@@ -115,7 +116,7 @@ impl Diagram {
             steps.extend([(message.sent, Step::Departure(position)), (message.ended, Step::Arrival(position))]);
         }
         steps.extend(self.marks.iter().enumerate().map(|(position, mark)| (mark.second, Step::Mark(position))));
-        steps.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+        steps.shared_sort_by(|(one, _), (other, _)| one.total_cmp(other));
 
         let of_messages = vec![0; self.messages.len()];
         let marks = vec![0; self.marks.len()];
@@ -223,7 +224,9 @@ fn label(message: &MessageRecord) -> String {
 
     let mut fields = message.fields();
     fields.retain(|(key, _)| key != "type");
-    fields.sort_by_key(|(key, value)| (value.is_array() || value.is_object(), key == "msg_id" || key == "in_reply_to"));
+    fields.shared_sort_by_key(|(key, value)| {
+        (value.is_array() || value.is_object(), key == "msg_id" || key == "in_reply_to")
+    });
     let values: Vec<String> = fields.iter().map(|(key, value)| format!(" {key}={value}")).collect();
 
     let rest = if message.whole_body().is_some() { "" } else { " …" };

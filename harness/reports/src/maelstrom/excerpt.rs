@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Event, Operation};
 use grudge_testbed::console::names::{counted, shortened};
 use grudge_testbed::store::messages::{self, Fate, MessageRecord};
@@ -163,7 +164,7 @@ fn gaps(diagram: &Diagram, span: &RangeInclusive<f64>, folder: &Path) -> Vec<Mar
     let drawn: BTreeSet<u64> = diagram.messages.iter().map(|message| message.id).collect();
     let mut rows: Vec<f64> = diagram.messages.iter().map(|message| message.sent).collect();
     rows.extend(diagram.marks.iter().map(|mark| mark.second));
-    rows.sort_by(f64::total_cmp);
+    rows.shared_sort_by(f64::total_cmp);
 
     let mut gaps: BTreeMap<usize, Gap> = BTreeMap::new();
     for message in messages::read(folder).filter(|it| span.contains(&it.sent) && !drawn.contains(&it.id)) {
@@ -183,7 +184,7 @@ impl Gap {
         let lost = if self.lost > 0 { format!(", {} of them lost", self.lost) } else { String::new() };
 
         let mut types: Vec<(String, usize)> = self.types.into_iter().collect();
-        types.sort_by_key(|(_, count)| Reverse(*count));
+        types.shared_sort_by_key(|(_, count)| Reverse(*count));
         let more = if types.len() > MAX_GAP_TYPES { ", …" } else { "" };
         let types: Vec<String> =
             types.into_iter().take(MAX_GAP_TYPES).map(|(kind, count)| format!("{count} {kind}")).collect();

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Kind, Operation};
 use grudge_testbed::console::names::distinct;
 use grudge_testbed::store::messages::{Fate, MessageRecord};
@@ -145,7 +146,7 @@ impl<'h> Exchange<'h> {
             |it: &MessageRecord| !is_service(&it.to) && kinds.contains(&it.kind.as_str()) && !self.could_send(it);
 
         let mut messages: Vec<&MessageRecord> = self.between_servers.iter().filter(|it| !is_foreign(it)).collect();
-        messages.sort_by_key(|message| message.id);
+        messages.shared_sort_by_key(|message| message.id);
 
         let mut heard = BTreeMap::from([(request.to.as_str(), request.ended)]);
         let mut reached = Vec::new();

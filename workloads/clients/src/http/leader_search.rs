@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use grudge_checkers_history::shared_sort::SharedSort;
 use http::Request;
 
 use super::session::{HttpResponse, Session};
@@ -31,7 +32,7 @@ impl LeaderSearch {
         let own = others.iter().position(|address| *address == target.address);
         others.rotate_left(own.unwrap_or_default());
         others.retain(|address| *address != target.address);
-        others.sort_by_key(|address| Some(*address) != self.last_leader);
+        others.shared_sort_by_key(|address| Some(*address) != self.last_leader);
 
         for address in others {
             let answer = session.step_at(address, effect, request_to(address)?).await?;

@@ -14,6 +14,7 @@ use crate::assumed::{Assumed, Choice};
 use crate::log::mapping::{Field, Mapping};
 use crate::log::survey::{self, Survey};
 use crate::log::table::{self, Extent, LogFile, TableRow};
+use crate::shared_sort::SharedSort;
 use crate::{Action, Effect};
 
 /// If clients come back to labels so often, a column hardly makes a history valid by chance.
@@ -107,7 +108,7 @@ impl<'a> KeyQuestion<'a> {
         // Each bit of a number stands for a column.
         let first = &names[..names.len().min(MAX_COMBINED)];
         let mut sets = Vec::from_iter((0..1_u32 << first.len()).filter(|set| set.count_ones() > 1));
-        sets.sort_by_key(|set| set.count_ones());
+        sets.shared_sort_by_key(|set| set.count_ones());
 
         let together = |set: u32| {
             let members = first.iter().enumerate().filter(|(at, _)| set >> at & 1 == 1);

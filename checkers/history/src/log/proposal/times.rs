@@ -6,6 +6,7 @@ use super::columns::has_part;
 use crate::log::mapping::{Field, Mapping, TimeUnit};
 use crate::log::survey::Survey;
 use crate::log::times::{self, TimeForms, WrittenTime, unit_of_column, unit_of_recent_date};
+use crate::shared_sort::SharedSort;
 
 /// The names of nginx's times, which are those of the end.
 const ENDS_OF_NGINX: [&str; 3] = ["msec", "timeiso8601", "timelocal"];
@@ -83,7 +84,7 @@ fn unit_by_size(survey: &Survey, at: usize) -> Option<TimeUnit> {
 /// Most requests take between a tenth of a millisecond and a second.
 fn duration_unit(survey: &Survey, at: usize) -> TimeUnit {
     let mut numbers: Vec<f64> = survey.column(at).filter_map(|cell| cell.parse().ok()).collect();
-    numbers.sort_by(f64::total_cmp);
+    numbers.shared_sort_by(f64::total_cmp);
     let has_fractions = survey.column(at).any(|cell| cell.contains('.'));
 
     match numbers.get(numbers.len() / 2) {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use grudge_checkers_core::diagnosis::ViolationName;
+use grudge_checkers_history::shared_sort::SharedSort;
 use grudge_checkers_history::{Operation, Outcome};
 use rustc_hash::FxHashMap;
 
@@ -134,7 +135,7 @@ fn ends_of_logs<'a, 'h>(
 
     let of_partition = |(key, mut all): (&'a str, Vec<Operation<'h>>)| {
         all.retain(|poll| news.is_long_before(poll, quiet_polls[key], quiet_time));
-        all.sort_by_key(|poll| poll.call);
+        all.shared_sort_by_key(|poll| poll.call);
 
         let awaiting = all.iter().filter_map(|poll| Some((*poll, consumers.awaited(poll.session(), key)?))).collect();
         (key, Ends { all, awaiting })

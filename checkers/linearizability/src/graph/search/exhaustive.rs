@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Instant;
 
 use grudge_checkers_history::order::{HappenedBefore, NEVER, OpId, Progress};
+use grudge_checkers_history::shared_sort::SharedSort;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{INITIAL_STATE, Objects, Role, StateId};
@@ -190,7 +191,7 @@ fn wide_hash(value: impl Hash) -> u128 {
 impl Remaining {
     fn new(order: &HappenedBefore) -> Remaining {
         let mut ring: Vec<OpId> = order.ops().collect();
-        ring.sort_by_key(|op| order.interval(*op).start);
+        ring.shared_sort_by_key(|op| order.interval(*op).start);
         ring.push(order.ops().end);
 
         let mut remaining = Remaining { before: ring.clone(), after: ring.clone() };
