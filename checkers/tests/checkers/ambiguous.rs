@@ -84,6 +84,22 @@ fn a_cell_that_all_reads_have_and_nobody_has_written_may_mean_that_they_found_no
 }
 
 #[test]
+fn a_text_that_was_made_by_appending_is_no_status() {
+    let said = said("f,value,result", &["get,,ab", "append,a,", "append,b,"], Some("kv"), json!({}));
+    assert!(said.starts_with("invalid"), "{said}");
+}
+
+#[test]
+fn a_status_that_is_also_the_initial_value_accuses_nobody() {
+    let mut request = request(None, 0);
+    request.request.assumptions.initial = Some(json!(200));
+
+    let file = in_turn("f,value,result", &["read,,200", "write,5,200"]);
+    let said = with_assumed(&agreed(&file, json!({}), &request));
+    assert!(said.starts_with("unknown") && said.contains("valid with `--map result=result`"), "{said}");
+}
+
+#[test]
 fn a_number_is_not_taken_for_a_status_by_its_size_alone() {
     for rows in [
         &["write,1,", "read,1,300"][..],

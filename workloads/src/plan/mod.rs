@@ -92,13 +92,13 @@ impl Plan {
     pub(crate) fn build_with(mut self, setup: &Setup<'_>, refusals: Option<Refusals>) -> Behaviour {
         let mut scope = Scope::of_run(setup.options);
         let main = NotingKeys::new(self.main.start(&mut scope), &scope).boxed();
-        let main = Shared::new(main, refusals.clone());
+        let main = Shared::new(main, refusals.clone(), setup.declarations.clone());
 
         let has_last_phase = self.last.is_some();
         let patience = Patience::new(setup.options.recovery());
         let mut liveness = match self.last {
             Some(last) => last.until_ok().each_worker().start(&mut scope),
-            None => UntilServed::new(main.clone(), patience.clone(), setup.declarations.clone()).patient(RETRY_PAUSE).boxed(),
+            None => UntilServed::new(main.clone(), patience.clone()).patient(RETRY_PAUSE).boxed(),
         };
 
         if self.objects.is_some() {

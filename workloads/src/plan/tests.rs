@@ -6,7 +6,7 @@ use grudge_checkers::history::{Event, History, Kind, Process};
 use super::*;
 use crate::check::check_all;
 use crate::generator::simulate::simulate;
-use crate::generator::{Generator, Next, Worker};
+use crate::generator::{Boxed, Generator, Next, Worker};
 use crate::operation::{Declaration, Declarations, Invocation, Outcome};
 use crate::workload::Options;
 
@@ -14,6 +14,11 @@ const WORKERS: usize = 4;
 
 fn scope(seed: u64) -> Scope {
     Scope::of_run(&Options { seed, workers: WORKERS, ..Options::default() })
+}
+
+/// Shares main operations, of which `cached` is local.
+fn shared(main: Boxed<Invocation>, refusals: Option<Refusals>) -> Shared {
+    Shared::new(main, refusals, Declarations::from_iter([Declaration::reads("cached").local()]))
 }
 
 /// Runs a generator against a system whose workers differ in speed, and which refuses the operations for which
@@ -138,11 +143,11 @@ fn doubt_about_writes(main: &Gen, answered_again: u32) -> Option<String> {
         (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
     };
 
-    let main = Shared::new(main.start(&mut scope(1)), None);
+    let main = shared(main.start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, &mut system);
 
     let patience = Patience::new(Duration::from_secs(10));
-    let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
+    let mut last = UntilServed::new(main, patience.clone());
     let history = simulate(&mut last, WORKERS, &mut system);
     check_all(vec![patience.check()], &history).first().and_then(|check| check.verdict.reason().map(str::to_owned))
 }
@@ -155,12 +160,12 @@ fn without_a_last_phase_writes_that_hang_beside_reads_are_a_doubt() {
 
 #[test]
 fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_out_yet() {
-    let main = Shared::new(Gen::mix([repeat("read"), repeat("write")]).start(&mut scope(1)), None);
+    let main = shared(Gen::mix([repeat("read"), repeat("write")]).start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
     for broken in (0..WORKERS).map(Worker) {
         let patience = Patience::new(Duration::from_secs(10));
-        let mut last = UntilServed::new(main.clone(), patience.clone(), Declarations::default());
+        let mut last = UntilServed::new(main.clone(), patience.clone());
         let history = simulate(&mut last, WORKERS, |_, worker, operation| {
             let hangs = worker == broken && operation.f == "write";
             (Duration::from_millis(50), if hangs { Outcome::info("timeout") } else { Outcome::ok(0, None) })
@@ -171,10 +176,10 @@ fn without_a_last_phase_a_write_is_tried_at_each_node_although_none_has_timed_ou
 
 #[test]
 fn without_a_last_phase_a_worker_that_is_served_does_not_wait_for_an_operation_that_is_refused() {
-    let main = Shared::new(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)), None);
+    let main = shared(Gen::weighted([(1, repeat("read")), (4, repeat("buy"))]).start(&mut scope(1)), None);
     simulate(&mut main.clone().limit(100), WORKERS, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
-    let mut last = UntilServed::new(main, Patience::new(Duration::from_secs(100)), Declarations::default());
+    let mut last = UntilServed::new(main, Patience::new(Duration::from_secs(100)));
     let history = simulate(&mut last, WORKERS, |_, _, operation| {
         (Duration::from_millis(50), if operation.f == "buy" { Outcome::fail("sold-out") } else { Outcome::ok(0, None) })
     });
@@ -197,11 +202,11 @@ impl Generator<Invocation> for EndingWith {
 
 /// Returns the doubt about one worker whose first `get` succeeds in the main phase. Each later one has that outcome.
 fn doubt_about_gets(main: EndingWith, outcome: &Outcome) -> String {
-    let main = Shared::new(main.boxed(), Some(Refusals::default()));
+    let main = shared(main.boxed(), Some(Refusals::default()));
     simulate(&mut main.clone().limit(1), 1, |_, _, _| (Duration::from_millis(50), Outcome::ok(0, None)));
 
     let patience = Patience::new(Duration::from_secs(10));
-    let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
+    let mut last = UntilServed::new(main, patience.clone());
     let history = simulate(&mut last, 1, |_, _, operation| {
         (Duration::from_millis(50), if operation.f == "get" { outcome.clone() } else { Outcome::ok(0, None) })
     });
@@ -228,26 +233,42 @@ fn without_a_last_phase_a_timeout_before_the_first_success_is_not_forgotten() {
 #[test]
 fn without_a_last_phase_a_worker_that_has_ended_at_a_timeout_during_the_faults_is_a_doubt() {
     for (outcome, doubts) in [(Outcome::info("timeout"), 1), (Outcome::fail("sold-out"), 0)] {
-        let main = Shared::new(EndingWith { operations: ["put"].iter(), end: || Next::Done }.boxed(), None);
+        let main = shared(EndingWith { operations: ["put"].iter(), end: || Next::Done }.boxed(), None);
         simulate(&mut main.clone(), 1, |_, _, _| (Duration::from_millis(50), outcome.clone()));
 
         let patience = Patience::new(Duration::from_secs(10));
-        let mut last = UntilServed::new(main, patience.clone(), Declarations::default());
+        let mut last = UntilServed::new(main, patience.clone());
         let history = simulate(&mut last, 1, |_, _, _| unreachable!("the plan has no more operations"));
         assert_eq!(check_all(vec![patience.check()], &history).len(), doubts, "{outcome:?}");
     }
 }
 
 #[test]
+fn without_a_last_phase_a_local_operation_does_not_make_up_for_a_timeout() {
+    let mut system = |_, _, operation: &Invocation| {
+        (Duration::from_millis(50), if operation.f == "put" { Outcome::info("timeout") } else { Outcome::ok(0, None) })
+    };
+
+    for calls_during_faults in [1, 2] {
+        let main = shared(EndingWith { operations: ["put", "cached"].iter(), end: || Next::Done }.boxed(), None);
+        simulate(&mut main.clone().limit(calls_during_faults), 1, &mut system);
+
+        let patience = Patience::new(Duration::from_secs(10));
+        let history = simulate(&mut UntilServed::new(main, patience.clone()), 1, &mut system);
+        let checks = check_all(vec![patience.check()], &history);
+        assert!(checks[0].verdict.reason().is_some_and(|reason| reason.contains("to its node, `put`")), "{checks:?}");
+    }
+}
+
+#[test]
 fn without_a_last_phase_local_operations_alone_show_no_recovery() {
     for (work, doubts) in [(repeat("cached"), 1), (Gen::mix([repeat("cached"), repeat("put")]), 0)] {
-        let main = Shared::new(work.start(&mut scope(1)), None);
+        let main = shared(work.start(&mut scope(1)), None);
         let answer = |_, _, _: &Invocation| (Duration::from_millis(50), Outcome::ok(0, None));
         simulate(&mut main.clone().limit(100), WORKERS, answer);
 
         let patience = Patience::new(Duration::from_secs(10));
-        let declarations = Declarations::from_iter([Declaration::reads("cached").local()]);
-        let history = simulate(&mut UntilServed::new(main, patience.clone(), declarations), WORKERS, answer);
+        let history = simulate(&mut UntilServed::new(main, patience.clone()), WORKERS, answer);
         assert_eq!(check_all(vec![patience.check()], &history).len(), doubts);
     }
 }
@@ -258,8 +279,8 @@ fn without_a_last_phase_a_worker_that_is_always_refused_still_tries_the_last_rea
     let patience = Patience::new(Duration::from_secs(10));
     let mut scope = scope(1);
 
-    let main = Shared::new(repeat("buy").start(&mut scope), Some(refusals.clone()));
-    let served = UntilServed::new(main, patience.clone(), Declarations::default());
+    let main = shared(repeat("buy").start(&mut scope), Some(refusals.clone()));
+    let served = UntilServed::new(main, patience.clone());
     let with_reads = WithLastReads::new(served.boxed(), scope.run, Options::default().shared_reads());
     let mut last = UntilRefused::new(with_reads.boxed(), patience, refusals.clone());
 

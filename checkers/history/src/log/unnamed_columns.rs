@@ -27,6 +27,8 @@ enum AnswerColumn {
     /// `result`, unless its only cell is the status of reads that have found nothing.
     ResultOrStatus,
     Value,
+    /// `value`, unless the status of all reads is the initial value.
+    ValueOrInitial,
     Either,
 }
 
@@ -84,19 +86,22 @@ impl OperationLog {
         let without = Choice::Without(Field::Result);
 
         let statement = format!("`{column}` has the answers");
+        let denial = format!("`{column}` does not have the answers");
         self.assumed.extend(match answers {
             AnswerColumn::Result => has_values.then(|| Assumed::unless(&statement, without)),
             AnswerColumn::ResultOrStatus => Some(Assumed::until_accused(&statement, mapped, without)),
             AnswerColumn::Either => Some(Assumed::in_doubt(&statement, mapped, vec![without])),
-            AnswerColumn::Value => Some(Assumed::unless(&format!("`{column}` does not have the answers"), mapped)),
+            AnswerColumn::Value => Some(Assumed::unless(&denial, mapped)),
+            AnswerColumn::ValueOrInitial => Some(Assumed::until_accused(&denial, without, mapped)),
         });
 
-        if answers != AnswerColumn::Value {
+        let has_answers = !matches!(answers, AnswerColumn::Value | AnswerColumn::ValueOrInitial);
+        if has_answers {
             self.store.relabel(Detail::UnnamedResult, Detail::Result);
         } else if keeps_unused {
             self.store.relabel(Detail::UnnamedResult, Detail::UnusedResult);
         }
-        answers != AnswerColumn::Value || self.ops().any(|op| self.store.detail(op, Detail::Flag).is_some())
+        has_answers || self.ops().any(|op| self.store.detail(op, Detail::Flag).is_some())
     }
 
     /// Decides whether the column `expected` of this name counts. `is_needed` is set if a `cas` cannot do without it.
@@ -167,8 +172,10 @@ impl OperationLog {
         if has_only_statuses && !results.has_written {
             // If reads have nothing else, `false` or 200 may also be what they have found.
             let are_words = results.first.as_ref().is_some_and(Value::is_string);
-            let may_be_answers = values.are_empty() && all_results.varies && !are_words;
-            return if may_be_answers { AnswerColumn::Either } else { AnswerColumn::Value };
+            if !values.are_empty() || are_words {
+                return AnswerColumn::Value;
+            }
+            return if all_results.varies { AnswerColumn::Either } else { AnswerColumn::ValueOrInitial };
         }
 
         // A column with the same cell for reads and writes alike tells nothing of the data.
@@ -183,8 +190,8 @@ impl OperationLog {
         }
         if !has_conflict {
             // If all reads have the same word or code and nobody has written it, nothing shows that it is data.
-            let is_word_or_code = results.first.as_ref().is_some_and(|cell| cell.is_string() || is_http_code(cell));
-            let may_be_status = values.are_empty() && is_word_or_code && !results.varies && !results.has_written;
+            let is_foreign = results.first.as_ref().is_some_and(|cell| is_foreign_word_or_code(cell, &written));
+            let may_be_status = values.are_empty() && is_foreign && !results.varies;
             return if may_be_status { AnswerColumn::ResultOrStatus } else { AnswerColumn::Result };
         }
 
@@ -275,6 +282,12 @@ fn is_status(cell: &Value) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns true if a cell is a word or an HTTP code that was neither written nor made by appending to what was.
+fn is_foreign_word_or_code(cell: &Value, written: &FxHashSet<Value>) -> bool {
+    let Some(word) = cell.as_str() else { return is_http_code(cell) && !written.contains(cell) };
+    !written.iter().filter_map(Value::as_str).any(|part| !part.is_empty() && word.starts_with(part))
 }
 
 fn is_http_code(cell: &Value) -> bool {

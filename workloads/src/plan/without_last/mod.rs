@@ -45,7 +45,7 @@ enum OpenQuestion {
     Unanswered { operation: String },
     /// None of its calls has succeeded, and the plan has no more for it.
     OutOfOperations,
-    /// Its last call, of this operation, got no answer before the faults ended, and the plan has no more for it.
+    /// Its last call to its node, of this operation, got no answer before the faults ended.
     NotRepeated { operation: String },
     /// All that has succeeded, for any worker, needs no node.
     OnlyLocal,
@@ -103,7 +103,7 @@ impl OpenQuestion {
                  phase with an operation that must succeed",
             ),
             OpenQuestion::NotRepeated { operation } => format!(
-                "a worker's last call, `{operation}`, neither succeeded nor was refused, and the plan had no more for it \
+                "a worker's last call to its node, `{operation}`, neither succeeded nor was refused, and none followed \
                  after the faults: give the plan a last phase with an operation that must succeed"
             ),
             OpenQuestion::OnlyLocal => String::from(

@@ -25,9 +25,10 @@ struct Main {
     generator: Boxed<Invocation>,
     /// None if the clients keep no such record. Each `fail` then counts as a refusal.
     refusals: Option<Refusals>,
+    declarations: Declarations,
     /// The operations that have ever succeeded.
     served: BTreeSet<String>,
-    /// The workers whose latest call got no answer, with its operation.
+    /// The workers whose latest call to their node got no answer, with its operation.
     unanswered: BTreeMap<Worker, String>,
 }
 
@@ -44,21 +45,28 @@ impl Main {
     fn note(&mut self, worker: Worker, event: &Event) {
         if event.kind == Kind::Invoke {
             self.refusals.iter().for_each(|refusals| refusals.forget(worker));
-        } else if self.is_answer(worker, event) {
-            self.unanswered.remove(&worker);
-        } else {
-            self.unanswered.insert(worker, event.f.clone());
+            return;
         }
 
         if event.kind == Kind::Ok && !self.served.contains(&event.f) {
             self.served.insert(event.f.clone());
         }
+
+        // A local operation says nothing of the node, whether it succeeds or not.
+        if self.declarations.is_local(&event.f) {
+            return;
+        }
+        if self.is_answer(worker, event) {
+            self.unanswered.remove(&worker);
+        } else {
+            self.unanswered.insert(worker, event.f.clone());
+        }
     }
 }
 
 impl Shared {
-    pub(in crate::plan) fn new(generator: Boxed<Invocation>, refusals: Option<Refusals>) -> Shared {
-        let main = Main { generator, refusals, served: BTreeSet::new(), unanswered: BTreeMap::new() };
+    pub(in crate::plan) fn new(generator: Boxed<Invocation>, refusals: Option<Refusals>, declarations: Declarations) -> Shared {
+        let main = Main { generator, refusals, declarations, served: BTreeSet::new(), unanswered: BTreeMap::new() };
         Shared(Arc::new(Mutex::new(main)))
     }
 
@@ -85,7 +93,6 @@ impl Generator<Invocation> for Shared {
 pub(in crate::plan) struct UntilServed {
     inner: Shared,
     patience: Patience,
-    declarations: Declarations,
     /// The workers that have made a call in this phase.
     workers: BTreeMap<Worker, Service>,
 }
@@ -98,6 +105,8 @@ struct Service {
     /// The operations that used to succeed, and whose last call got no answer.
     unanswered: BTreeSet<String>,
     successes: u32,
+    /// True if one of its calls was not local.
+    has_called_node: bool,
     /// The error of its last call, if the application is known to have refused that.
     refusal: Option<String>,
 }
@@ -118,17 +127,20 @@ impl Service {
 }
 
 impl UntilServed {
-    pub(in crate::plan) fn new(inner: Shared, patience: Patience, declarations: Declarations) -> UntilServed {
-        UntilServed { inner, patience, declarations, workers: BTreeMap::new() }
+    pub(in crate::plan) fn new(inner: Shared, patience: Patience) -> UntilServed {
+        UntilServed { inner, patience, workers: BTreeMap::new() }
     }
 
     /// Returns what a worker leaves open if it ends now.
     fn open_question(&self, worker: Worker) -> Option<OpenQuestion> {
         if let Some(service) = self.workers.get(&worker) {
-            return service.open_question();
+            let question = service.open_question();
+            if question.is_some() || service.has_called_node {
+                return question;
+            }
         }
 
-        // Its script may have ended long ago, at a call that its node did not answer.
+        // Its script may have given its node up long ago, at a call that got no answer.
         let operation = self.inner.main().unanswered.get(&worker)?.clone();
         Some(OpenQuestion::NotRepeated { operation })
     }
@@ -180,12 +192,14 @@ impl Generator<Invocation> for UntilServed {
         self.inner.update(now, worker, event);
 
         let Some(worker) = worker else { return };
+        let main = self.inner.main();
+        let is_local = main.declarations.is_local(&event.f);
         if event.kind == Kind::Ok {
-            self.patience.note_success(self.declarations.is_local(&event.f));
+            self.patience.note_success(is_local);
         }
 
-        let main = self.inner.main();
         let service = self.workers.entry(worker).or_default();
+        service.has_called_node |= !is_local;
         service.refusal = main.refusals.as_ref().and_then(|refusals| refusals.error_in(worker, event));
 
         if main.is_answer(worker, event) {
