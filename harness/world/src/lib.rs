@@ -62,10 +62,13 @@ mod time;
 mod tracee;
 mod wait;
 mod world;
+mod x86_64;
 
+use x86_64 as arch;
+
+pub use arch::can_trap_cpuid;
 pub use coverage::FunctionRecord;
 pub use halt::{Halt, Place};
 pub use record::{Divergence, Input, Record, Refusal};
 pub use settings::{Settings, Trace};
-pub use tracee::can_trap_cpuid;
 pub use world::{End, NodeProcess, World};

@@ -16,11 +16,11 @@ use nix::errno::Errno;
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
+use crate::arch::CallRegisters;
 use crate::calls::{Call, CallError, Outcome};
 use crate::halt::{Halt, Place};
 use crate::process::ThreadId;
 use crate::settings::Settings;
-use crate::tracee::CallRegisters;
 use crate::world::World;
 
 /// The most files that are listed as inputs.

@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use serde::Serialize;
 use syscalls::Sysno;
 
+use crate::arch::CallRegisters;
 use crate::calls::{Call, CallResult, Outcome};
 use crate::descriptor::{Description, Kind};
 use crate::machine::inodes::Inode;
@@ -17,7 +18,6 @@ use crate::machine::{MachineId, Stall};
 use crate::net::{Host, SocketId};
 use crate::priorities::Priorities;
 use crate::process::ThreadState;
-use crate::tracee::CallRegisters;
 use crate::wait::Source;
 use crate::world::World;
 

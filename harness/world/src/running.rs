@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use nix::libc;
 use syscalls::Sysno;
 
+use crate::arch::CallRegisters;
+use crate::arch::quick_poll;
+use crate::arch::spin::{self, Arrival, Cycle};
 use crate::calls::Call;
 use crate::halt::Halt;
 use crate::process::{Thread, ThreadId};
 use crate::time::ClockKind;
-use crate::tracee::CallRegisters;
-use crate::tracee::spin::{self, Arrival, Cycle};
-use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog, quick_poll};
+use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog};
 use crate::world::World;
 
 /// The first and the longest sleep of a thread in a cycle. Between them, each is a quarter of the time so far.

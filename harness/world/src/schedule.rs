@@ -8,13 +8,13 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use syscalls::Sysno;
 
+use crate::arch::CallRegisters;
 use crate::calls::{Call, CallError, CallState, Outcome};
 use crate::halt::Halt;
 use crate::machine::Stream;
 use crate::process::{Thread, ThreadId, ThreadState};
 use crate::time::ClockKind;
-use crate::tracee::CallRegisters;
-use crate::tracee::{self, Stop};
+use crate::tracee::Stop;
 use crate::wait::Wait;
 use crate::world::World;
 
@@ -324,7 +324,7 @@ impl World {
     fn emulate_instruction(&mut self, id: ThreadId) -> Result<bool, Halt> {
         let tracee = self.thread(id).tracee;
         let now = self.read_clock(self.machine_of(id), ClockKind::Monotonic);
-        let Some(registers) = tracee::emulate(tracee, tracee.registers()?, now) else { return Ok(false) };
+        let Some(registers) = crate::arch::emulate(tracee, tracee.registers()?, now) else { return Ok(false) };
 
         tracee.set_registers(&registers)?;
         if !self.is_harness(self.machine_of(id)) {

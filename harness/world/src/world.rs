@@ -13,6 +13,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
 use rustc_hash::FxHashMap;
 
+use crate::arch::CallRegisters;
+use crate::arch::{DeniedCounter, can_trap_cpuid};
 use crate::calls::Call;
 use crate::calls::futex::Futexes;
 use crate::coverage::Coverage;
@@ -28,8 +30,7 @@ use crate::requests::Subscriptions;
 use crate::schedule::Scheduler;
 use crate::settings::Settings;
 use crate::time::{Agenda, ClockKind, Deadline};
-use crate::tracee::CallRegisters;
-use crate::tracee::{DeniedCounter, Processor, Ticker, can_trap_cpuid};
+use crate::tracee::{Processor, Ticker};
 use crate::wait::{Source, Watchers};
 
 /// Programs in deterministic time. It belongs to the thread that has started it, which must have no other children, and

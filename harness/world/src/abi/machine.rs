@@ -21,6 +21,21 @@ structures! {
         last_padding: u32,
     }
 
+    /// A `struct sock_filter`: an instruction of classic BPF, with the instructions that a jump skips (seccomp(2)).
+    struct SockFilter {
+        code: u16,
+        if_equal: u8,
+        otherwise: u8,
+        value: u32,
+    }
+
+    /// A `struct sock_fprog`, which has the address of such instructions.
+    struct SockFprog {
+        length: u16,
+        padding: [u16; 3],
+        instructions: u64,
+    }
+
     /// An entry of the auxiliary vector (getauxval(3)).
     struct AuxiliaryEntry {
         key: u64,

@@ -3,7 +3,9 @@
 //! Those of the crate `libc` hide their padding, so that copying them would give a program undefined bytes, and a run would
 //! not repeat. The tests compare the layouts.
 
+pub(crate) mod elf;
 mod files;
+mod interfaces;
 mod machine;
 mod plain;
 mod signals;
@@ -11,8 +13,9 @@ mod sockets;
 mod time;
 
 pub(crate) use files::*;
+pub(crate) use interfaces::*;
 pub(crate) use machine::*;
-pub(crate) use plain::{Plain, bytes_of};
+pub(crate) use plain::{Plain, bytes_of, split_value};
 pub(crate) use signals::*;
 pub(crate) use sockets::*;
 pub(crate) use time::*;
@@ -40,6 +43,16 @@ mod tests {
         assert_eq!(size_of::<Msghdr>(), size_of::<libc::msghdr>());
         assert_eq!(size_of::<Ifconf>(), size_of::<libc::ifconf>());
         assert_eq!(size_of::<Sysinfo>(), size_of::<libc::sysinfo>());
+        assert_eq!(size_of::<SockaddrIn>(), size_of::<libc::sockaddr_in>());
+        assert_eq!(size_of::<SockaddrNl>(), size_of::<libc::sockaddr_nl>());
+        assert_eq!(size_of::<Linger>(), size_of::<libc::linger>());
+        assert_eq!(size_of::<Ifreq>(), size_of::<libc::ifreq>());
+        assert_eq!(size_of::<Nlmsghdr>(), size_of::<libc::nlmsghdr>());
+        assert_eq!(size_of::<SockFilter>(), size_of::<libc::sock_filter>());
+        assert_eq!(size_of::<SockFprog>(), size_of::<libc::sock_fprog>());
+        assert_eq!(size_of::<elf::Header>(), size_of::<libc::Elf64_Ehdr>());
+        assert_eq!(size_of::<elf::Segment>(), size_of::<libc::Elf64_Phdr>());
+        assert_eq!(size_of::<elf::Symbol>(), size_of::<libc::Elf64_Sym>());
     }
 
     #[test]
@@ -55,5 +68,6 @@ mod tests {
         assert_eq!(offset_of!(Msghdr, flags), offset_of!(libc::msghdr, msg_flags));
         assert_eq!(offset_of!(Sysinfo, processes), offset_of!(libc::sysinfo, procs));
         assert_eq!(offset_of!(Sysinfo, memory_unit), offset_of!(libc::sysinfo, mem_unit));
+        assert_eq!(size_of::<SockaddrIn6>(), offset_of!(libc::sockaddr_in6, sin6_scope_id));
     }
 }

@@ -15,7 +15,7 @@ macro_rules! plain {
     )*};
 }
 
-plain!(u8, u16, i32, u32, i64, u64, libc::stat, libc::pollfd, libc::epoll_event);
+plain!(u8, u16, i32, u32, i64, u64, libc::pollfd);
 
 // SAFETY: an array has nothing between its items.
 unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
@@ -23,6 +23,14 @@ unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
 pub(crate) fn bytes_of<T: Plain>(values: &[T]) -> &[u8] {
     // SAFETY: a plain type has no padding.
     unsafe { std::slice::from_raw_parts(values.as_ptr().cast(), size_of_val(values)) }
+}
+
+/// Reads the value with which some bytes begin, and returns it with the rest. Returns none if they are too few.
+pub(crate) fn split_value<T: Plain>(bytes: &[u8]) -> Option<(T, &[u8])> {
+    let (first, rest) = bytes.split_at_checked(size_of::<T>())?;
+
+    // SAFETY: there are enough bytes, and any bytes are a plain value.
+    Some((unsafe { first.as_ptr().cast::<T>().read_unaligned() }, rest))
 }
 
 /// Returns the size of a field, which has to be plain itself.

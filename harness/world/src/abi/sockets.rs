@@ -16,10 +16,36 @@ structures! {
         last_padding: i32,
     }
 
-    /// A `struct ifconf` (netdevice(7)).
-    struct Ifconf {
-        length: u32,
-        padding: u32,
-        buffer: u64,
+    /// The beginning of an address of IPv4 or IPv6. Ports are big-endian.
+    struct AddressHead {
+        family: u16,
+        port: [u8; 2],
+    }
+
+    /// A `struct sockaddr_in` (ip(7)).
+    struct SockaddrIn {
+        head: AddressHead,
+        ip: [u8; 4],
+        padding: [u8; 8],
+    }
+
+    /// A `struct sockaddr_in6` without its scope, which old programs leave out (ipv6(7)).
+    struct SockaddrIn6 {
+        head: AddressHead,
+        flow: u32,
+        ip: [u8; 16],
+    }
+
+    /// A `struct linger` (socket(7)).
+    struct Linger {
+        is_on: i32,
+        seconds: i32,
+    }
+
+    /// A `struct tcp_info` (tcp(7)).
+    struct TcpInfo {
+        state: u8,
+        settings: [u8; 7],
+        counters: [u64; 28],
     }
 }

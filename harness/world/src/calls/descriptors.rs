@@ -10,9 +10,9 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
-use crate::abi::Ifconf;
+use crate::abi::{Ifconf, Ifreq};
 use crate::descriptor::{Description, Kind};
-use crate::net::interfaces::{self, Interface, REQUEST_LENGTH};
+use crate::net::interfaces::{self, Interface};
 use crate::wait::{OnSignal, Wait};
 use crate::world::World;
 
@@ -166,7 +166,7 @@ impl World {
     fn control_interface(&mut self, call: &Call, command: u32, address: u64) -> CallResult {
         let interfaces = self.interfaces(call);
         if command != libc::SIOCGIFCONF as u32 {
-            call.tracee.write(address, &interfaces::control(&interfaces, command, call.tracee.read(address)?)?)?;
+            call.tracee.write(address, &interfaces::control(&interfaces, command, &call.tracee.read(address)?)?)?;
             return Ok(Outcome::DONE);
         }
 
@@ -174,11 +174,11 @@ impl World {
         let Ifconf { length, buffer, .. } = call.tracee.read(address)?;
         let mut entries = interfaces.map(|interface| interface.entry()).to_vec();
         if buffer != 0 {
-            entries.truncate(length as usize / REQUEST_LENGTH);
+            entries.truncate(length as usize / size_of::<Ifreq>());
             call.tracee.write_array(buffer, &entries)?;
         }
 
-        call.tracee.write(address, &((entries.len() * REQUEST_LENGTH) as i32))?;
+        call.tracee.write(address, &((entries.len() * size_of::<Ifreq>()) as i32))?;
         Ok(Outcome::DONE)
     }
 }

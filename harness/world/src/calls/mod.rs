@@ -25,11 +25,11 @@ use std::time::Duration;
 use nix::errno::Errno;
 use syscalls::Sysno;
 
+use crate::arch::CallRegisters;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{ProcessId, Thread, ThreadId};
 use crate::time::Deadline;
-use crate::tracee::CallRegisters;
 use crate::tracee::{Stop, Tracee};
 use crate::wait::Wait;
 use crate::world::World;

@@ -9,10 +9,10 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
+use crate::arch::quick_poll;
 use crate::descriptor::{Epoll, Interest, Kind, events};
 use crate::process::Process;
 use crate::time::{self, Deadline};
-use crate::tracee::quick_poll;
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 
@@ -153,7 +153,7 @@ impl World {
         let interest = || {
             call.tracee
                 .read(call.arguments[3])
-                .map(|event: libc::epoll_event| Interest { events: event.events, data: event.u64 })
+                .map(|event: crate::arch::EpollEvent| Interest { events: event.events, data: event.data })
         };
         let is_this =
             |(other, number): &(Weak<_>, i32)| other.as_ptr() == Rc::as_ptr(&instance) && *number == descriptor;

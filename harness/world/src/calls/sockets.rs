@@ -13,9 +13,8 @@ use rand::RngExt;
 use syscalls::Sysno;
 
 use super::{Call, CallError, CallResult, Outcome};
-use crate::abi::bytes_of;
 use crate::descriptor::{Kind, events};
-use crate::net::interfaces::NETLINK_PORT;
+use crate::net::interfaces::{NETLINK_PORT, netlink_address};
 use crate::net::{Family, Protocol, SocketId};
 use crate::world::World;
 
@@ -26,11 +25,6 @@ const MAX_ADDRESS_BYTES: usize = 128;
 const MAX_OPTION_BYTES: usize = 256;
 
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
-
-/// Returns a `struct sockaddr_nl`.
-pub(super) fn netlink_address(port: u32) -> Vec<u8> {
-    bytes_of(&[libc::AF_NETLINK as u32, port, 0]).to_vec()
-}
 
 /// Reads an address of any family.
 pub(super) fn read_address(call: &Call, address: u64, length: u64) -> Result<Vec<u8>, Errno> {

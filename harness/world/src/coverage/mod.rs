@@ -15,10 +15,10 @@ use nix::libc;
 use object::{Object, ObjectSection, ObjectSymbol};
 use rustc_hash::FxHashSet;
 
+use crate::arch::BREAKPOINT;
+use crate::arch::CallRegisters;
 use crate::halt::Halt;
 use crate::process::{ProcessId, Thread, ThreadId};
-use crate::tracee::BREAKPOINT;
-use crate::tracee::CallRegisters;
 use crate::tracee::Stop;
 use crate::world::World;
 use functions::Elf;

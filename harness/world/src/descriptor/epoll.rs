@@ -8,6 +8,7 @@ use nix::libc;
 use rustc_hash::FxHashMap;
 
 use super::{Description, events};
+use crate::arch::EpollEvent;
 use crate::wait::Source;
 
 /// A descriptor with the description that it had when it was added.
@@ -18,7 +19,7 @@ pub(crate) struct Epoll {
     items: FxHashMap<Key, Item>,
     /// The items that have changed since they were last seen without an event, oldest first.
     marked: VecDeque<Key>,
-    /// Whether it was waited on by code that can make [quick polls](crate::tracee::quick_poll); none before the first wait.
+    /// Whether it was waited on by code that can make [quick polls](crate::arch::quick_poll); none before the first wait.
     has_quick_polls: Option<bool>,
 }
 
@@ -100,7 +101,7 @@ impl Epoll {
     }
 
     /// Takes at most so many events.
-    pub(crate) fn take(&mut self, most: usize, readiness: impl Fn(&Description) -> u32) -> Vec<libc::epoll_event> {
+    pub(crate) fn take(&mut self, most: usize, readiness: impl Fn(&Description) -> u32) -> Vec<EpollEvent> {
         let mut taken = Vec::new();
         for _ in 0..self.marked.len() {
             if taken.len() == most {
@@ -113,7 +114,7 @@ impl Epoll {
 
             let events = item.events(&readiness);
             let Some(interest) = item.interest.filter(|_| events != 0) else { continue };
-            taken.push(libc::epoll_event { events, u64: interest.data });
+            taken.push(EpollEvent::new(events, interest.data));
 
             if interest.events & libc::EPOLLONESHOT as u32 != 0 {
                 item.interest = None;

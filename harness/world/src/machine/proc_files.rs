@@ -11,6 +11,7 @@ use rand::RngExt;
 
 use super::{FREE_MEMORY_BYTES, MEMORY_BYTES};
 use crate::abi::bytes_of;
+use crate::arch::processor_info;
 use crate::calls::Call;
 use crate::descriptor::Kind;
 use crate::net::table::{OpenSocket, SocketTable};
@@ -216,20 +217,6 @@ fn memory_info() -> String {
 
     let lines = sizes.into_iter().chain(empty.map(|name| (name, 0))).chain([("Hugepagesize", 2 << 20)]);
     lines.map(|(name, bytes)| format!("{name}: {:>12} kB\n", bytes >> 10)).collect()
-}
-
-/// Describes so many processors of the real model, without its speed of the moment.
-fn processor_info(real: &str, processors: u32) -> String {
-    const KEPT: [&str; 6] = ["vendor_id", "cpu family", "model", "stepping", "cache size", "flags"];
-
-    let first = real.lines().take_while(|line| !line.is_empty());
-    let model: Vec<&str> = first.filter(|line| KEPT.iter().any(|name| line.starts_with(name))).collect();
-    let model = model.join("\n");
-
-    let one = |number| {
-        format!("processor\t: {number}\n{model}\ncpu MHz\t\t: 2000.000\nphysical id\t: 0\ncore id\t\t: {number}\n\n")
-    };
-    (0..processors).map(one).collect()
 }
 
 /// Formats a UUID of version 4.

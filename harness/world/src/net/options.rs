@@ -7,7 +7,7 @@ use nix::errno::Errno;
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
 use super::{Network, Protocol, Role, SocketId};
-use crate::abi::Timeval;
+use crate::abi::{Linger, Plain, TcpInfo, Timeval, bytes_of, split_value};
 use crate::time;
 
 /// The buffers of a socket that sets none, in bytes. Linux lets the first grow to this size on a fast link.
@@ -16,9 +16,6 @@ const RECEIVE_BUFFER: i32 = 131_072;
 /// The limits of a buffer that is set (`SOCK_MIN_SNDBUF`, `wmem_max`).
 const MIN_BUFFER: i32 = 4_608;
 const MAX_BUFFER: i32 = 212_992;
-
-/// The length of a `struct tcp_info`.
-const TCP_INFO_LENGTH: usize = 232;
 
 /// The values that were set, by their level and name.
 #[derive(Clone, Default)]
@@ -32,9 +29,15 @@ pub(super) struct KeepAlive {
 }
 
 impl Options {
+    /// Returns the value of an option, if it was set.
+    fn value<T: Plain>(&self, level: i32, name: i32) -> Option<T> {
+        let (value, _) = split_value(self.0.get(&(level, name))?)?;
+        Some(value)
+    }
+
     fn number(&self, level: i32, name: i32) -> i32 {
-        if let Some(bytes) = self.0.get(&(level, name)).and_then(|value| value.first_chunk()) {
-            return i32::from_le_bytes(*bytes);
+        if let Some(number) = self.value(level, name) {
+            return number;
         }
 
         match (level, name) {
@@ -89,7 +92,7 @@ impl Options {
 
     /// Returns true if closing the socket resets its connection: it lingers for no time.
     pub(super) fn aborts_on_close(&self) -> bool {
-        self.0.get(&(SOL_SOCKET, libc::SO_LINGER)).is_some_and(|linger| linger[..4] != [0; 4] && linger[4..] == [0; 4])
+        self.value(SOL_SOCKET, libc::SO_LINGER).is_some_and(|linger: Linger| linger.is_on != 0 && linger.seconds == 0)
     }
 
     pub(super) fn syn_retries(&self) -> u32 {
@@ -115,8 +118,8 @@ impl Options {
 /// Returns the length of the value of an option, if it is not that of an `int`.
 fn unusual_length(level: i32, name: i32) -> Option<usize> {
     match (level, name) {
-        (SOL_SOCKET, libc::SO_LINGER) => Some(8),
-        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => Some(16),
+        (SOL_SOCKET, libc::SO_LINGER) => Some(size_of::<Linger>()),
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => Some(size_of::<Timeval>()),
         (SOL_SOCKET, libc::SO_BINDTODEVICE) | (IPPROTO_IP, libc::IP_OPTIONS) | (IPPROTO_TCP, libc::TCP_CONGESTION) => {
             Some(0)
         }
@@ -171,9 +174,7 @@ impl Network {
             (SOL_SOCKET, libc::SO_DOMAIN) => socket.family.number(),
             (SOL_SOCKET, libc::SO_ACCEPTCONN) => matches!(socket.role, Role::Listener(_)).into(),
             (IPPROTO_TCP, libc::TCP_INFO) => {
-                let mut info = vec![0; TCP_INFO_LENGTH];
-                info[0] = socket.role.tcp_state();
-                return info;
+                return bytes_of(&[TcpInfo { state: socket.role.tcp_state(), ..TcpInfo::default() }]).to_vec();
             }
             _ => match unusual_length(level, name) {
                 Some(length) => return socket.options.0.get(&(level, name)).cloned().unwrap_or(vec![0; length]),
@@ -185,11 +186,7 @@ impl Network {
 
     /// Returns the time limit of a socket that is named `SO_RCVTIMEO` or `SO_SNDTIMEO`.
     pub(crate) fn timeout(&self, id: SocketId, name: i32) -> Option<Duration> {
-        let (seconds, rest) = self.socket(id).options.0.get(&(SOL_SOCKET, name))?.split_first_chunk()?;
-        let limit = time::of_timeval(Timeval {
-            seconds: i64::from_le_bytes(*seconds),
-            microseconds: i64::from_le_bytes(*rest.first_chunk()?),
-        });
+        let limit = time::of_timeval(self.socket(id).options.value(SOL_SOCKET, name)?);
         limit.ok().filter(|limit| !limit.is_zero())
     }
 }

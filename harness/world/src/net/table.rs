@@ -1,7 +1,7 @@
 //! The tables of sockets in `/proc/net` (proc_net(5)), which `ss`, `netstat` and `lsof` read.
 
 use std::fmt::Write;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::{Family, Network, Protocol, Role, SocketId};
 use crate::descriptor::events::READ_HANG_UP;
@@ -47,8 +47,10 @@ impl SocketTable {
 
     /// Formats an address as words of the processor, followed by the port.
     fn format(self, address: SocketAddr) -> String {
-        let encoded = self.family.encode(address);
-        let ip = if self.family == Family::Ipv4 { &encoded[4..8] } else { &encoded[8..24] };
+        let ip = match self.family.express(address.ip()) {
+            IpAddr::V4(ip) => ip.octets().to_vec(),
+            IpAddr::V6(ip) => ip.octets().to_vec(),
+        };
 
         let digits: String =
             ip.chunks(4).flat_map(|word| word.iter().rev()).map(|byte| format!("{byte:02X}")).collect();

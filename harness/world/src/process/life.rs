@@ -19,10 +19,10 @@ use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 use syscalls::Sysno;
 
 use super::{NamespaceId, Process, ProcessId, Thread, ThreadId, ThreadState};
+use crate::arch::CallRegisters;
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
-use crate::tracee::CallRegisters;
 use crate::tracee::{self, Image, Stop, Tracee};
 use crate::wait::Source;
 use crate::world::World;

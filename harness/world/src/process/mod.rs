@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use nix::unistd::Pid;
 
+use crate::arch::Registers;
 use crate::calls::CallState;
 use crate::coverage::LoadedCode;
 use crate::descriptor::{Description, Table};
@@ -18,7 +19,7 @@ use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::running::Spin;
 use crate::time::Entry;
-use crate::tracee::{Image, Registers, Tracee};
+use crate::tracee::{Image, Tracee};
 use crate::world::World;
 pub(crate) use fault_action::FaultAction;
 pub(crate) use life::Death;

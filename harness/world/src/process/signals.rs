@@ -5,9 +5,9 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Death, ProcessId, Thread, ThreadId, ThreadState};
+use crate::arch::CallRegisters;
 use crate::descriptor::Kind;
 use crate::halt::Halt;
-use crate::tracee::CallRegisters;
 use crate::tracee::{Status, signal_bit};
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;

@@ -1,10 +1,12 @@
 //! The filter of seccomp(2) that stops a thread at every call that the world has to see.
 
+use std::mem::offset_of;
+
 use nix::libc;
 use syscalls::Sysno;
 
-use super::arch::ARCHITECTURE;
-use super::quick_poll;
+use crate::abi::SockFilter;
+use crate::arch::{self, ARCHITECTURE, quick_poll};
 
 /// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files.
 #[rustfmt::skip]
@@ -18,17 +20,16 @@ const UNSEEN: &[Sysno] = {
         // Signals
         rt_sigaction, rt_sigprocmask, rt_sigreturn, rt_sigpending, sigaltstack,
         // Identity
-        getpid, gettid, getppid, getpgrp, getpgid, setpgid, getsid, setsid, uname, sethostname, setdomainname, getuid,
+        getpid, gettid, getppid, getpgid, setpgid, getsid, setsid, uname, sethostname, setdomainname, getuid,
         geteuid, getgid, getegid, getresuid, getresgid, getgroups, setuid, setgid, setreuid, setregid, setresuid,
         setresgid, setfsuid, setfsgid, setgroups, capget, capset,
         // Settings of a thread
-        arch_prctl, set_robust_list, get_robust_list, personality, getrlimit, setrlimit, prlimit64, umask,
+        set_robust_list, get_robust_list, personality, getrlimit, setrlimit, prlimit64, umask,
         sched_getparam, sched_getscheduler, sched_getattr, sched_get_priority_max, sched_get_priority_min,
         // Files, apart from their content and their times
-        getcwd, chdir, fchdir, access, faccessat, faccessat2, chmod, fchmod, fchmodat, fchmodat2,
-        chown, fchown, lchown, fchownat, getxattr, lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr,
-        llistxattr, flistxattr, removexattr, lremovexattr, fremovexattr, fadvise64, readahead, pipe, pipe2, socketpair,
-        inotify_add_watch, inotify_rm_watch,
+        getcwd, chdir, fchdir, faccessat, faccessat2, fchmod, fchmodat, fchmodat2, fchown, fchownat, getxattr,
+        lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr, llistxattr, flistxattr, removexattr,
+        lremovexattr, fremovexattr, fadvise64, readahead, pipe2, socketpair, inotify_add_watch, inotify_rm_watch,
         // Containers
         mount, umount2, chroot, pivot_root, unshare, setns,
     ]
@@ -45,29 +46,31 @@ const UNSEEN_COMMANDS: [(Sysno, u32); 6] = [
 ];
 
 /// The offsets in a `struct seccomp_data`. The upper half of a value follows its lower half.
-const NUMBER: u32 = 0;
-const ARCHITECTURE_FIELD: u32 = 4;
-const INSTRUCTION: u32 = 8;
-const ARGUMENTS: u32 = 16;
+const NUMBER: u32 = offset_of!(libc::seccomp_data, nr) as u32;
+const ARCHITECTURE_FIELD: u32 = offset_of!(libc::seccomp_data, arch) as u32;
+const INSTRUCTION: u32 = offset_of!(libc::seccomp_data, instruction_pointer) as u32;
 const UPPER: u32 = 4;
 
-/// Returns a `struct sock_filter`. A jump skips the first number of instructions if it finds its value, or else the second.
-fn instruction(code: u32, skipped: [usize; 2], value: u32) -> u64 {
-    let [if_equal, otherwise] =
-        skipped.map(|count| u8::try_from(count).expect("there are fewer than 256 unseen calls"));
-    u64::from(code) | u64::from(if_equal) << 16 | u64::from(otherwise) << 24 | u64::from(value) << 32
+const fn argument(index: usize) -> u32 {
+    (offset_of!(libc::seccomp_data, args) + index * size_of::<u64>()) as u32
 }
 
-fn load(offset: u32) -> u64 {
-    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, [0, 0], offset)
+fn load(offset: u32) -> SockFilter {
+    SockFilter { code: (libc::BPF_LD | libc::BPF_W | libc::BPF_ABS) as u16, value: offset, ..SockFilter::default() }
 }
 
-fn compare(value: u32, skipped: [usize; 2]) -> u64 {
-    instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, skipped, value)
+/// Returns a jump over so many instructions, depending on whether it finds its value.
+fn compare(value: u32, if_equal: usize, otherwise: usize) -> SockFilter {
+    SockFilter {
+        code: (libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K) as u16,
+        if_equal: u8::try_from(if_equal).expect("there are fewer than 256 unseen calls"),
+        otherwise: u8::try_from(otherwise).expect("a rule is short"),
+        value,
+    }
 }
 
-fn answer(action: u32) -> u64 {
-    instruction(libc::BPF_RET | libc::BPF_K, [0, 0], action)
+fn answer(action: u32) -> SockFilter {
+    SockFilter { code: (libc::BPF_RET | libc::BPF_K) as u16, value: action, ..SockFilter::default() }
 }
 
 /// A condition on the field at some offset.
@@ -78,13 +81,13 @@ enum Field {
 }
 
 /// Returns the instructions that take an action if all these conditions hold, and otherwise go on.
-fn rule(fields: &[Field], action: u32) -> Vec<u64> {
+fn rule(fields: &[Field], action: u32) -> Vec<SockFilter> {
     let mut rule = Vec::new();
     for (index, field) in fields.iter().enumerate() {
         let rest = 2 * (fields.len() - index) - 1;
         rule.extend(match *field {
-            Field::Is(offset, value) => [load(offset), compare(value, [0, rest])],
-            Field::IsNot(offset, value) => [load(offset), compare(value, [rest, 0])],
+            Field::Is(offset, value) => [load(offset), compare(value, 0, rest)],
+            Field::IsNot(offset, value) => [load(offset), compare(value, rest, 0)],
         });
     }
 
@@ -93,12 +96,10 @@ fn rule(fields: &[Field], action: u32) -> Vec<u64> {
 }
 
 /// Returns the program of classic BPF.
-pub(super) fn program() -> Vec<u64> {
-    let argument = |index: u32| ARGUMENTS + 8 * index;
-
+pub(super) fn program() -> Vec<SockFilter> {
     // The calls of 32-bit code have other numbers, and fail.
     let not_implemented = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
-    let mut program = vec![load(ARCHITECTURE_FIELD), compare(ARCHITECTURE, [1, 0]), answer(not_implemented)];
+    let mut program = vec![load(ARCHITECTURE_FIELD), compare(ARCHITECTURE, 1, 0), answer(not_implemented)];
 
     // The error 0 is the result 0.
     let quick_poll = [
@@ -122,9 +123,10 @@ pub(super) fn program() -> Vec<u64> {
         program.extend(rule(&fields, libc::SECCOMP_RET_ALLOW));
     }
 
+    let unseen = [UNSEEN, arch::UNSEEN].concat();
     program.push(load(NUMBER));
-    for (index, call) in UNSEEN.iter().enumerate() {
-        program.push(compare(call.id() as u32, [UNSEEN.len() - index, 0]));
+    for (index, call) in unseen.iter().enumerate() {
+        program.push(compare(call.id() as u32, unseen.len() - index, 0));
     }
 
     program.extend([answer(libc::SECCOMP_RET_TRACE), answer(libc::SECCOMP_RET_ALLOW)]);

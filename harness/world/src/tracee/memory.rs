@@ -10,8 +10,7 @@ use nix::libc;
 
 use super::Tracee;
 use crate::abi::{Plain, bytes_of};
-
-const PAGE: u64 = 4096;
+use crate::arch::PAGE_BYTES;
 
 /// The most buffers of one call (`UIO_MAXIOV`).
 const MAX_BUFFERS: u64 = 1024;
@@ -79,10 +78,10 @@ impl Tracee {
     }
 
     /// Reads some bytes. Those on a page that it does not have are zeros.
-    pub(super) fn read_mapped<const N: usize>(self, address: u64) -> [u8; N] {
+    pub(crate) fn read_mapped<const N: usize>(self, address: u64) -> [u8; N] {
         self.read(address).unwrap_or_else(|_| {
             let on_page: Vec<u8> =
-                self.read_array(address, N.min((PAGE - address % PAGE) as usize)).unwrap_or_default();
+                self.read_array(address, N.min((PAGE_BYTES - address % PAGE_BYTES) as usize)).unwrap_or_default();
             std::array::from_fn(|index| on_page.get(index).copied().unwrap_or(0))
         })
     }
@@ -113,7 +112,7 @@ impl Tracee {
     pub(crate) fn read_path(self, mut address: u64) -> Result<PathBuf, Errno> {
         let mut path = Vec::new();
         while path.len() < libc::PATH_MAX as usize {
-            let piece: Vec<u8> = self.read_array(address, (PAGE - address % PAGE).min(512) as usize)?;
+            let piece: Vec<u8> = self.read_array(address, (PAGE_BYTES - address % PAGE_BYTES).min(512) as usize)?;
             if let Some(end) = piece.iter().position(|byte| *byte == 0) {
                 path.extend(&piece[..end]);
                 return Ok(OsString::from_vec(path).into());

@@ -4,8 +4,8 @@ mod filter;
 mod memory;
 mod processor;
 mod program;
+pub(crate) mod vdso;
 mod watchdog;
-mod x86_64;
 
 use std::fs;
 use std::io;
@@ -19,13 +19,10 @@ use nix::unistd::Pid;
 
 use crate::abi::{PeekSignals, SignalInfo};
 use crate::halt::Halt;
-pub use arch::can_trap_cpuid;
-pub(crate) use arch::{BREAKPOINT, CallRegisters, DeniedCounter, Registers, emulate, quick_poll, spin};
 pub(crate) use memory::Buffer;
 pub(crate) use processor::Processor;
 pub(crate) use program::{Image, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
-use x86_64 as arch;
 
 /// The options of all tracees. With the last, the kernel kills them when the world ends in whichever way.
 const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
@@ -92,7 +89,7 @@ impl Tracee {
     ///
     /// # Safety
     /// `address` and `data` must be what the request expects.
-    unsafe fn request(self, request: u32, address: usize, data: usize) -> Result<i64, Halt> {
+    pub(crate) unsafe fn request(self, request: u32, address: usize, data: usize) -> Result<i64, Halt> {
         // SAFETY: the caller vouches for the arguments. The C library's wrapper treats some requests differently.
         let result = unsafe { libc::syscall(libc::SYS_ptrace, request, self.0.as_raw(), address, data) };
         Errno::result(result).map_err(Halt::at("control a thread (ptrace)"))
@@ -102,7 +99,7 @@ impl Tracee {
     ///
     /// # Safety
     /// The request must write a whole `T` to its data.
-    unsafe fn fetch<T>(self, request: u32, address: usize) -> Result<T, Halt> {
+    pub(crate) unsafe fn fetch<T>(self, request: u32, address: usize) -> Result<T, Halt> {
         let mut value = MaybeUninit::<T>::uninit();
 
         // SAFETY: the caller vouches that the value is written.

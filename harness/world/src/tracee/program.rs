@@ -12,11 +12,10 @@ use nix::unistd::{Pid, setsid};
 use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use syscalls::Sysno;
 
-use super::CallRegisters;
-use super::arch::vdso::{self, Vdso};
-use super::arch::{ARCH_SET_CPUID, CALL};
-use super::{Registers, Stop, Tracee, filter};
-use crate::abi::{AuxiliaryEntry, Sigaction};
+use super::vdso::{self, Vdso};
+use super::{Stop, Tracee, filter};
+use crate::abi::{AuxiliaryEntry, Sigaction, SockFprog};
+use crate::arch::{self, CALL, CallRegisters, Registers};
 use crate::halt::Halt;
 
 /// The limit of open files. A higher one would cost a stop for each number in programs that close them all.
@@ -57,7 +56,7 @@ fn prepare() -> io::Result<()> {
         }
 
         Errno::result(libc::personality(libc::ADDR_NO_RANDOMIZE as _))?;
-        Errno::result(libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV))?;
+        arch::deny_counter()?;
         Errno::result(libc::syscall(libc::SYS_ptrace, libc::PTRACE_TRACEME, 0, 0, 0))?;
     }
     Ok(())
@@ -96,7 +95,8 @@ impl Image {
         injector.call(Sysno::close, [file, 0, 0, 0, 0, 0])?;
 
         if traps_cpuid {
-            injector.call(Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
+            let (call, arguments) = arch::TRAP_CPUID;
+            injector.call(call, arguments)?;
         }
         if is_first {
             injector.install_filter(pages + vdso::SPARE as u64)?;
@@ -197,8 +197,10 @@ impl Injector {
     /// Installs the filter, which is first written to that address.
     fn install_filter(&self, room: u64) -> Result<(), Halt> {
         let program = filter::program();
-        let header = [program.len() as u64, room + 16];
-        self.tracee.write_array(room, &[&header[..], &program].concat()).map_err(Halt::at("write a filter"))?;
+        let instructions = room + size_of::<SockFprog>() as u64;
+        let header = SockFprog { length: program.len() as u16, instructions, ..SockFprog::default() };
+        self.tracee.write(room, &header).map_err(Halt::at("write a filter"))?;
+        self.tracee.write_array(instructions, &program).map_err(Halt::at("write a filter"))?;
 
         // Without the flag, the kernel may slow down all programs against speculative attacks.
         let arguments = [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, room, 0, 0, 0];

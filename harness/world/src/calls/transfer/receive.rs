@@ -9,9 +9,9 @@ use nix::libc;
 use nix::sys::socket::{MsgFlags, SockType, UnixCredentials, getsockopt, recv, recvmsg, sockopt};
 
 use super::{CONTROL_LENGTH_OFFSET, PIECE_BYTES, Transfer, passed_descriptors};
-use crate::calls::sockets::netlink_address;
 use crate::calls::{Call, CallResult, Outcome};
 use crate::descriptor::{Description, Kind, Stream, Text, events, path_of};
+use crate::net::interfaces::netlink_address;
 use crate::net::{Datagram, Protocol, SocketId};
 use crate::tracee::Buffer;
 use crate::world::World;

@@ -14,8 +14,8 @@ use nix::libc;
 
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use super::{Registers, quick_poll};
+use crate::arch::CallRegisters;
 use crate::halt::Halt;
-use crate::tracee::CallRegisters;
 use crate::tracee::{Stop, Tracee, signal_bit};
 
 /// The most instructions of a cycle.

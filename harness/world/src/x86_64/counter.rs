@@ -8,6 +8,7 @@ use std::arch::x86_64::_rdtsc;
 use std::ffi::c_void;
 use std::sync::OnceLock;
 
+use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
@@ -38,6 +39,12 @@ impl Drop for DeniedCounter {
     }
 }
 
+/// Makes the counter fault for the calling thread, and for all programs that descend from it.
+pub(crate) fn deny_counter() -> Result<(), Errno> {
+    // SAFETY: the call takes no pointer.
+    Errno::result(unsafe { libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV) }).map(drop)
+}
+
 fn set_mode(mode: i32) {
     // SAFETY: the call takes no pointer.
     unsafe { libc::prctl(libc::PR_SET_TSC, mode) };
@@ -51,7 +58,8 @@ extern "C" fn on_fault(_: i32, info: *mut libc::siginfo_t, context: *mut c_void)
         let code = registers[libc::REG_RIP as usize] as *const u8;
         let is_forbidden = (*info).si_code == libc::SI_KERNEL;
 
-        let Some(read) = is_forbidden.then(|| CounterRead::decode(|offset| *code.add(offset))).flatten() else {
+        let read = if is_forbidden { CounterRead::decode(|offset| *code.add(offset)) } else { None };
+        let Some(read) = read else {
             if let Some(Some(former)) = FORMER_ACTION.get() {
                 let _ = sigaction(Signal::SIGSEGV, former);
             }

@@ -4,12 +4,16 @@ use std::arch::x86_64::__cpuid_count;
 use std::time::Duration;
 
 use nix::libc;
+use syscalls::Sysno;
 
 use super::Registers;
 use crate::tracee::Tracee;
 
-/// The options of arch_prctl(2) that allow or forbid `cpuid`.
-pub(in crate::tracee) const ARCH_SET_CPUID: u64 = 0x1012;
+/// The option of arch_prctl(2) that allows or forbids `cpuid`.
+const ARCH_SET_CPUID: u64 = 0x1012;
+
+/// The call that makes `cpuid` fault, until the next program is executed.
+pub(crate) const TRAP_CPUID: (Sysno, [u64; 6]) = (Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0]);
 
 /// The cycles of the simulated processor in a nanosecond.
 const CYCLES: u128 = 2;
@@ -33,7 +37,11 @@ pub(super) enum CounterRead {
 impl CounterRead {
     /// Decodes the instruction whose bytes `byte` returns. It asks for none beyond its end.
     pub(super) fn decode(byte: impl Fn(usize) -> u8) -> Option<CounterRead> {
-        match (byte(0) == 0x0f).then(|| byte(1))? {
+        if byte(0) != 0x0f {
+            return None;
+        }
+
+        match byte(1) {
             0x31 => Some(CounterRead::Plain),
             0x01 if byte(2) == 0xf9 => Some(CounterRead::WithCore),
             _ => None,

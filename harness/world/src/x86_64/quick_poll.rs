@@ -13,11 +13,11 @@ use crate::tracee::Tracee;
 
 /// Such a call is an `epoll_pwait` for so many events, without a time to wait and without a mask of signals
 /// (`runtime/netpoll_epoll.go`).
-pub(in crate::tracee) const EVENTS: u32 = 128;
+pub(crate) const EVENTS: u32 = 128;
 
 /// The C libraries pass this size of a mask even without one, and Go does not. A program in C may poll in a loop that has
 /// no other call, so the filter must not answer it.
-pub(in crate::tracee) const MASK_BYTES: u32 = 8;
+pub(crate) const MASK_BYTES: u32 = 8;
 
 /// Returns true if the instruction of a call lies in a program with a fixed address, as most in Go are. The filter
 /// answers no others, so programs that poll through a shared C library never pay for this.

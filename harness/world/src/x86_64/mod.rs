@@ -1,0 +1,38 @@
+//! What belongs to x86-64: its registers and instructions, the code that the world puts into programs, the calls that
+//! newer architectures lack, and the structures that they lay out differently.
+//!
+//! The rest of the crate knows this folder as `arch`.
+
+mod counter;
+mod instructions;
+mod layouts;
+mod operand;
+pub(crate) mod quick_poll;
+mod registers;
+pub(crate) mod spin;
+pub(crate) mod vdso;
+
+use syscalls::Sysno;
+
+pub(crate) use counter::{DeniedCounter, deny_counter};
+pub use instructions::can_trap_cpuid;
+pub(crate) use instructions::{TRAP_CPUID, emulate};
+pub(crate) use layouts::{EpollEvent, processor_info};
+pub(crate) use registers::{CallRegisters, Registers};
+
+pub(crate) const PAGE_BYTES: u64 = 4_096;
+
+/// The instruction `int3`.
+pub(crate) const BREAKPOINT: u8 = 0xcc;
+
+/// The instruction `syscall`.
+pub(crate) const CALL: usize = 0x05_0f;
+
+/// `AUDIT_ARCH_X86_64` of linux/audit.h.
+pub(crate) const ARCHITECTURE: u32 = 0xc000_003e;
+
+/// The calls of this architecture alone that the filter lets pass, for the same reasons as the common ones.
+pub(crate) const UNSEEN: &[Sysno] = {
+    use Sysno::*;
+    &[getpgrp, arch_prctl, access, chmod, chown, lchown, pipe]
+};
