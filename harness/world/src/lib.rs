@@ -21,6 +21,23 @@
 //! kernel, and Shadow (Jansen et al., *Co-opting Linux Processes for High-Performance Network Simulation*, ATC 2022) in
 //! its network.
 //!
+//! # Parts
+//!
+//! A [`World`] is made of parts that keep their state to themselves. The module [`world`] does what takes several of
+//! them, such as the turn of a thread or the end of a process, and [`calls`] has the system calls.
+//!
+//! | part | keeps |
+//! |---|---|
+//! | [`timeline`] | the time, and the clocks of each machine |
+//! | [`machine`] | the roles, the hardware and the randomness of machines |
+//! | [`scheduler`] | the states of threads, the run queue, who waits for what, and the agenda |
+//! | [`process`] | processes, threads, containers and signals |
+//! | [`futex`], [`timers`] | the waiters of futexes, and the timers of programs |
+//! | [`net`] | sockets, packets and links |
+//! | [`descriptor`] | the known descriptors of each process, and the changes of pipes and Unix sockets |
+//! | [`storage`] | the numbers and times of files, and the disks |
+//! | [`record`], [`coverage`] | the digest, the trace, and the functions that were entered |
+//!
 //! # Rarer differences from Linux
 //!
 //! The manual's page on simulated programs has those that programs meet most. These do not end a run either:
@@ -48,17 +65,20 @@ mod abi;
 mod calls;
 mod coverage;
 mod descriptor;
+mod futex;
 mod halt;
 mod machine;
 mod net;
-mod priorities;
+mod proc_files;
 mod process;
 mod record;
-mod requests;
-mod running;
-mod schedule;
+mod scheduler;
 mod settings;
+mod storage;
+mod subscriptions;
 mod time;
+mod timeline;
+mod timers;
 mod tracee;
 mod wait;
 mod world;

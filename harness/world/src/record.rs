@@ -12,16 +12,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use grudge_linux::simulation::Handicaps;
-use nix::errno::Errno;
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
 use crate::arch::CallRegisters;
-use crate::calls::{Call, CallError, Outcome};
 use crate::halt::{Halt, Place};
-use crate::process::ThreadId;
+use crate::machine::MachineId;
+use crate::process::Thread;
 use crate::settings::Settings;
-use crate::world::World;
 
 /// The most files that are listed as inputs.
 const MAX_INPUTS: usize = 20_000;
@@ -111,7 +109,7 @@ pub(crate) struct Recorder {
     inputs: BTreeMap<PathBuf, Input>,
     digests: Option<BufWriter<File>>,
     expected: Option<BufReader<File>>,
-    pub divergence: Option<Divergence>,
+    divergence: Option<Divergence>,
     refusal: Option<Refusal>,
     slowdown: Option<Place>,
     trace: Option<(Range<Duration>, BufWriter<File>)>,
@@ -154,15 +152,85 @@ impl Recorder {
         }
     }
 
-    /// Returns the next bytes of the earlier run, if it is still being compared with; none inside at its end.
-    fn next_expected(&mut self) -> Option<Option<[u8; 2]>> {
-        let mut bytes = [0; 2];
-        Some(self.expected.as_mut()?.read_exact(&mut bytes).ok().map(|()| bytes))
+    /// Adds the call at which a thread of a node or a client has arrived. Returns false if that is the first
+    /// difference from the earlier run.
+    pub(crate) fn note_call(&mut self, thread: &Thread, machine: MachineId, now: Duration) -> bool {
+        if self.end.is_some() {
+            return true;
+        }
+
+        self.mix(thread.number() << 8 | machine.0 as u64);
+        self.mix(thread.registers().call_number());
+        self.mix(thread.registers().instruction());
+        self.mix(now.as_nanos() as u64);
+        self.calls += 1;
+
+        let bytes = (self.digest as u16).to_le_bytes();
+        if let Some(file) = &mut self.digests
+            && let Err(error) = file.write_all(&bytes)
+        {
+            self.error.get_or_insert(error);
+        }
+        self.expected.is_none() || self.next_expected() == Some(bytes)
     }
 
+    /// Returns the next bytes of the earlier run, if it has more and is still being compared with.
+    fn next_expected(&mut self) -> Option<[u8; 2]> {
+        let mut bytes = [0; 2];
+        self.expected.as_mut()?.read_exact(&mut bytes).ok()?;
+        Some(bytes)
+    }
+
+    /// Describes the last call, which differs from that of the earlier run, and ends the comparison.
+    pub(crate) fn note_divergence(&mut self, call: String, place: Place) {
+        assert!(self.expected.take().is_some(), "a run is compared up to its first difference");
+        self.divergence = Some(Divergence { number: self.calls, call: Some(call), place });
+    }
+
+    pub(crate) fn divergence(&self) -> Option<&Divergence> {
+        self.divergence.as_ref()
+    }
+
+    pub(crate) fn has_refusal(&self) -> bool {
+        self.refusal.is_some()
+    }
+
+    /// Records a call that has failed, and that Linux would have made, unless an earlier one has.
+    pub(crate) fn note_refusal(&mut self, what: String, place: Place) {
+        self.refusal.get_or_insert(Refusal { what, place });
+    }
+
+    pub(crate) fn has_slowdown(&self) -> bool {
+        self.slowdown.is_some()
+    }
+
+    /// Records a thread that has been far slower than on Linux, unless an earlier one has.
+    pub(crate) fn note_slowdown(&mut self, place: Place) {
+        self.slowdown.get_or_insert(place);
+    }
+
+    /// Returns the ways in which programs have been treated worse than on Linux so far.
+    pub(crate) fn handicaps(&self) -> Handicaps {
+        let refusal = self.refusal.as_ref().map(ToString::to_string);
+        Handicaps { refusal, slowdown: self.slowdown.as_ref().map(describe_slowdown) }
+    }
+
+    /// Returns true if the calls at this time of the history are listed.
+    pub(crate) fn traces(&self, time: Duration) -> bool {
+        self.trace.as_ref().is_some_and(|(times, _)| times.contains(&time))
+    }
+
+    pub(crate) fn trace(&mut self, line: &str) {
+        let (_, file) = self.trace.as_mut().expect("calls are listed");
+        if let Err(error) = writeln!(file, "{line}") {
+            self.error.get_or_insert(error);
+        }
+    }
+
+    /// Ends the part of the run that repeats.
     pub(crate) fn finish(&mut self, now: Duration, history_time: Option<Duration>) {
         self.end = Some(now);
-        if self.next_expected().flatten().is_some() {
+        if self.next_expected().is_some() {
             let time = history_time.map(|time| time.as_secs_f64());
             let place = Place { machine: "harness".to_owned(), thread: String::new(), time };
             self.divergence = Some(Divergence { number: self.calls + 1, call: None, place });
@@ -186,90 +254,5 @@ impl Recorder {
             refusal: self.refusal.clone(),
             slowdown: self.slowdown.clone(),
         })
-    }
-}
-
-impl World {
-    /// Adds the call at which a thread has arrived to the digest.
-    pub(crate) fn record_call(&mut self, id: ThreadId) {
-        if self.finished.is_some() {
-            return;
-        }
-
-        let thread = self.thread(id);
-        let number = thread.registers.call_number();
-        let words = [
-            thread.number << 8 | self.machine_of(id).0 as u64,
-            number,
-            thread.registers.instruction(),
-            self.now.as_nanos() as u64,
-        ];
-
-        let recorder = &mut self.recorder;
-        for word in words {
-            recorder.mix(word);
-        }
-        recorder.calls += 1;
-
-        let bytes = (recorder.digest as u16).to_le_bytes();
-        if let Some(Err(error)) = recorder.digests.as_mut().map(|file| file.write_all(&bytes)) {
-            recorder.error.get_or_insert(error);
-        }
-
-        if recorder.next_expected().is_some_and(|expected| expected != Some(bytes)) {
-            let call = Some(Call::name_of(number));
-            self.recorder.divergence = Some(Divergence { number: self.recorder.calls, call, place: self.place(id) });
-            self.recorder.expected = None;
-        }
-    }
-
-    /// Lets a call fail that Linux would make, and records that.
-    pub(crate) fn refuse(&mut self, call: &Call, what: String, error: Errno) -> CallError {
-        if self.recorder.refusal.is_none() && !self.is_harness(call.machine) {
-            self.recorder.refusal = Some(Refusal { what, place: self.place(call.thread) });
-        }
-        error.into()
-    }
-
-    /// Returns the ways in which programs have been treated worse than on Linux so far.
-    pub(crate) fn handicaps(&self) -> Handicaps {
-        let refusal = self.recorder.refusal.as_ref().map(ToString::to_string);
-        Handicaps { refusal, slowdown: self.recorder.slowdown.as_ref().map(describe_slowdown) }
-    }
-
-    /// Records that a thread has been far slower than on Linux.
-    pub(crate) fn note_slowdown(&mut self, id: ThreadId) {
-        if self.recorder.slowdown.is_none() {
-            self.recorder.slowdown = Some(self.place(id));
-        }
-    }
-
-    /// Lists a call that has ended or begins to wait, if its time is among those of the trace.
-    pub(crate) fn trace_call(&mut self, call: &Call, outcome: Outcome) {
-        let Some((times, _)) = &self.recorder.trace else { return };
-        let Some(time) = self.history_time().filter(|time| times.contains(time)) else { return };
-        if self.is_harness(call.machine) {
-            return;
-        }
-
-        let end = match outcome {
-            Outcome::Pass | Outcome::Repeat => String::new(),
-            Outcome::Wait(_) if self.state(call).has_waited && self.thread(call.thread).interrupted.is_some() => {
-                " is interrupted".to_owned()
-            }
-            Outcome::Wait(_) => " waits".to_owned(),
-            Outcome::Return(error @ -4095..0) | Outcome::Idle(error @ -4095..0) => {
-                format!(" = {:?}", Errno::from_raw(-error as i32))
-            }
-            Outcome::Return(result) | Outcome::Idle(result) => format!(" = {result}"),
-        };
-
-        let machine = &self.machines[call.machine.0].name;
-        let thread = format!("{}#{}", call.tracee.name().escape_debug(), self.thread(call.thread).number);
-        let line = format!("{:.6} {machine} {thread} {}{end}", time.as_secs_f64(), self.describe_call(call));
-
-        if let Some(Err(error)) = self.recorder.trace.as_mut().map(|(_, file)| writeln!(file, "{line}")) {
-            self.recorder.error.get_or_insert(error);
-        }
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::abi::{Timespec, Timeval};
 use grudge_linux::clock::{ClockSettings, OffsetFn};
 use nix::errno::Errno;
 use nix::libc;
+
+use crate::abi::{Timespec, Timeval};
 
 /// The monotonic time at which a world begins. Programs subtract from it, and take zero for "never".
 const UPTIME: Duration = Duration::from_secs(1_000);
@@ -46,11 +47,13 @@ pub(crate) struct Deadline {
 }
 
 /// The clocks of one machine. All methods take the time of the world.
+#[derive(Clone, Copy)]
 pub(crate) struct Clocks {
     wall: Clock,
     monotonic: Clock,
 }
 
+#[derive(Clone, Copy)]
 struct Clock {
     /// Its reading minus the time of the world, in nanoseconds, apart from its present fault.
     ahead: i64,

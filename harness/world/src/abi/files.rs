@@ -17,6 +17,15 @@ structures! {
         modified: u64,
     }
 
+    /// A `struct linux_dirent64`, whose name goes on beyond its end (getdents64(2)).
+    struct Dirent {
+        inode: u64,
+        next: u64,
+        length: u16,
+        kind: u8,
+        name: [u8; 5],
+    }
+
     /// A `struct statfs` up to the flags of its mount (statfs(2)).
     struct Statfs {
         kind: i64,

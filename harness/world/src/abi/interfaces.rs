@@ -1,5 +1,6 @@
 //! The structures by which programs ask for the interfaces of their host (netdevice(7), rtnetlink(7)).
 
+use super::Pointer;
 use super::plain::structures;
 
 structures! {
@@ -7,7 +8,7 @@ structures! {
     struct Ifconf {
         length: u32,
         padding: u32,
-        buffer: u64,
+        entries: Pointer<Ifreq>,
     }
 
     /// A `struct ifreq`. The type of its value depends on the ioctl.

@@ -1,5 +1,6 @@
 //! The structures that tell a program of its machine.
 
+use super::Pointer;
 use super::plain::structures;
 
 structures! {
@@ -29,11 +30,11 @@ structures! {
         value: u32,
     }
 
-    /// A `struct sock_fprog`, which has the address of such instructions.
+    /// A `struct sock_fprog`.
     struct SockFprog {
         length: u16,
         padding: [u16; 3],
-        instructions: u64,
+        instructions: Pointer<SockFilter>,
     }
 
     /// An entry of the auxiliary vector (getauxval(3)).

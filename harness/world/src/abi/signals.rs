@@ -2,6 +2,9 @@
 
 use super::plain::structures;
 
+/// A set of signals, in which signal n is bit n - 1.
+pub(crate) type SignalSet = u64;
+
 structures! {
     /// The kernel's `struct sigaction`, which differs from that of the C library.
     struct Sigaction {

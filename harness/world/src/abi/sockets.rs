@@ -1,19 +1,40 @@
-//! The structures of sockets. Their pointers are addresses in the memory of a program.
+//! The structures of sockets.
 
 use super::plain::structures;
+use super::{Buffer, Pointer};
 
 structures! {
     /// A `struct msghdr` (recvmsg(2)).
     struct Msghdr {
-        peer: u64,
+        peer: Pointer<u8>,
         peer_length: u32,
         padding: u32,
-        buffers: u64,
+        buffers: Pointer<Buffer>,
         buffer_count: u64,
-        control: u64,
+        control: Pointer<u8>,
         control_length: u64,
         flags: i32,
         last_padding: i32,
+    }
+
+    /// The fields of a [`Msghdr`] from the length of its control data on, without the padding behind them.
+    struct MsghdrEnd {
+        control_length: [u8; 8],
+        flags: i32,
+    }
+
+    /// A `struct mmsghdr`, with the number of bytes that were moved (recvmmsg(2)).
+    struct Mmsghdr {
+        header: Msghdr,
+        moved: u32,
+        padding: u32,
+    }
+
+    /// A `struct cmsghdr`, which its data follows. Its length counts both (cmsg(3)).
+    struct Cmsghdr {
+        length: u64,
+        level: i32,
+        kind: i32,
     }
 
     /// The beginning of an address of IPv4 or IPv6. Ports are big-endian.

@@ -15,6 +15,12 @@ structures! {
         microseconds: i64,
     }
 
+    /// A `struct timezone` (gettimeofday(2)).
+    struct Timezone {
+        minutes_west: i32,
+        daylight_saving: i32,
+    }
+
     /// A `struct itimerspec`.
     struct Itimerspec {
         interval: Timespec,

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use grudge_linux::disk::{DiskFile, FileCall, Moment, SimulatedDisk};
 
-use super::{Call, CallError, CallResult, Outcome};
+use super::{Call, CallResult, Outcome};
 use crate::machine::MachineId;
+use crate::storage::Storage;
 use crate::time::{ClockKind, Deadline};
 use crate::wait::{OnSignal, Source, Wait};
-use crate::world::World;
 
 /// How far a call has got.
 #[derive(Clone, Copy, Default)]
@@ -28,114 +28,124 @@ pub(super) enum Stage {
     HeldAfter(MachineId, i64),
 }
 
-const HELD: Outcome = Outcome::Wait(Wait { deadline: None, on_signal: OnSignal::Defer, mask: 0 });
+/// What an fsync makes durable of a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Durable {
+    All,
+    Data,
+}
 
-impl World {
-    /// Keeps a call waiting that a trigger holds, or returns its result if it has one. Returns none for any other.
-    pub(super) fn resume_held_call(&mut self, call: &Call) -> Option<Outcome> {
-        let (machine, result) = match self.state(call).stage {
-            Stage::HeldBefore(machine) => (machine, None),
-            Stage::HeldAfter(machine, result) => (machine, Some(result)),
-            _ => return None,
-        };
+/// Keeps a call waiting that a trigger holds, or returns its result if it has one. Returns none for any other.
+pub(super) fn resume_held_call(storage: &mut Storage, call: &mut Call) -> Option<Outcome> {
+    let (machine, result) = match call.state.stage {
+        Stage::HeldBefore(machine) => (machine, None),
+        Stage::HeldAfter(machine, result) => (machine, Some(result)),
+        _ => return None,
+    };
 
-        if self.disk(machine).holds_call() {
-            self.watch(call.thread, Source::Disk(machine));
-            return Some(HELD);
-        }
-
-        self.state(call).stage = Stage::Admitted;
-        result.map(Outcome::Return)
+    if storage.disk(machine).holds_call() {
+        return Some(await_release(machine));
     }
 
-    /// Makes a call on the disk of a machine by `act`, and holds it before or after if a trigger waits for that. `files`
-    /// returns the paths that it concerns.
-    pub(super) fn on_disk(
-        &mut self,
-        call: &Call,
-        machine: MachineId,
-        kind: FileCall,
-        files: impl FnOnce(&SimulatedDisk) -> Vec<PathBuf>,
-        act: impl FnOnce(&mut World) -> CallResult,
-    ) -> CallResult {
-        let now = self.now;
-        let is_observed = !self.is_harness(call.machine) && self.disk(machine).observes(kind);
-        self.disk(machine).advance_to(now)?;
-        if !is_observed {
-            return act(self);
-        }
+    call.state.stage = Stage::Admitted;
+    result.map(Outcome::Return)
+}
 
-        let files = files(self.disk(machine));
-        if matches!(self.state(call).stage, Stage::New) {
-            self.state(call).stage = Stage::Admitted;
-            if self.disk(machine).pass(Moment::Before, kind, &files) {
-                return Ok(self.hold(call, machine, Stage::HeldBefore(machine)));
-            }
-        }
+/// Makes a call on the disk of a machine by `act`, and holds it before or after if a trigger waits for that. `files`
+/// returns the paths that it concerns. `parts` is the storage, or the world if `act` needs more.
+pub(super) fn on_disk<P: AsMut<Storage>>(
+    parts: &mut P,
+    call: &mut Call,
+    machine: MachineId,
+    kind: FileCall,
+    files: impl FnOnce(&SimulatedDisk) -> Vec<PathBuf>,
+    act: impl FnOnce(&mut P, &mut Call) -> CallResult,
+) -> CallResult {
+    let disk = parts.as_mut().disk(machine);
+    let is_observed = !call.is_of_harness && disk.observes(kind);
+    disk.advance_to(call.now)?;
+    if !is_observed {
+        return act(parts, call);
+    }
 
-        let result = match act(self)? {
-            Outcome::Pass if self.disk(machine).waits_for(kind) => self.execute_call(call)?,
-            Outcome::Return(result) => result,
-            other => return Ok(other),
-        };
-
-        match self.disk(machine).pass(Moment::After, kind, &files) {
-            true => Ok(self.hold(call, machine, Stage::HeldAfter(machine, result))),
-            false => Ok(Outcome::Return(result)),
+    let files = files(disk);
+    if matches!(call.state.stage, Stage::New) {
+        call.state.stage = Stage::Admitted;
+        if disk.pass(Moment::Before, kind, &files) {
+            return Ok(hold(parts.as_mut(), call, machine, Stage::HeldBefore(machine)));
         }
     }
 
-    fn hold(&mut self, call: &Call, machine: MachineId, stage: Stage) -> Outcome {
-        self.state(call).stage = stage;
-        self.subscriptions.held_calls += 1;
-        self.watch(call.thread, Source::Disk(machine));
-        HELD
+    let outcome = act(parts, call)?;
+    let disk = parts.as_mut().disk(machine);
+    let result = match outcome {
+        Outcome::Pass if disk.waits_for(kind) => call.execute()?,
+        Outcome::Return(result) => result,
+        other => return Ok(other),
+    };
+
+    if disk.pass(Moment::After, kind, &files) {
+        return Ok(hold(parts.as_mut(), call, machine, Stage::HeldAfter(machine, result)));
     }
+    Ok(Outcome::Return(result))
+}
 
-    /// Returns the wait of a call for as long as an fsync takes: of this file, of a whole disk, or on no disk at all.
-    pub(super) fn await_sync(
-        &mut self,
-        call: &Call,
-        disk: Option<MachineId>,
-        file: Option<DiskFile>,
-    ) -> Option<Outcome> {
-        if !matches!(self.state(call).stage, Stage::Syncing { .. }) {
-            let since = self.read_clock(call.machine, ClockKind::Monotonic);
-            let is_free = self.is_harness(call.machine);
-            let length = if is_free { Duration::ZERO } else { self.machines[call.machine.0].draw_sync_time() };
-            self.state(call).stage = Stage::Syncing { since, length };
-        }
-        let Stage::Syncing { since, length } = self.state(call).stage else { unreachable!("it was just set") };
+fn hold(storage: &mut Storage, call: &mut Call, machine: MachineId, stage: Stage) -> Outcome {
+    call.state.stage = stage;
+    storage.note_held_call();
+    await_release(machine)
+}
 
-        // A disk that is repaired lets the fsyncs end that have waited long enough for a healthy one.
-        let slow = disk.and_then(|machine| self.disk(machine).defects(file).slow).unwrap_or_default();
-        let deadline = Some(Deadline { clock: ClockKind::Monotonic, at: since + length + slow });
-        if self.has_passed(call, deadline) {
-            return None;
-        }
+fn await_release(machine: MachineId) -> Outcome {
+    Outcome::Wait(Wait::until(None, OnSignal::Defer).on(Source::Disk(machine)))
+}
 
-        if let Some(machine) = disk {
-            self.watch(call.thread, Source::Disk(machine));
-        }
-        Some(Outcome::Wait(Wait::until(deadline, OnSignal::Defer)))
+/// Returns the wait of a call for as long as an fsync takes: of this file, of a whole disk, or on no disk at all.
+pub(super) fn await_sync(
+    storage: &mut Storage,
+    call: &mut Call,
+    disk: Option<MachineId>,
+    file: Option<DiskFile>,
+) -> Option<Outcome> {
+    let (since, length) = match call.state.stage {
+        Stage::Syncing { since, length } => (since, length),
+        _ => (call.read_clock(ClockKind::Monotonic), storage.draw_sync_time(call)),
+    };
+    call.state.stage = Stage::Syncing { since, length };
+
+    // A disk that is repaired lets the fsyncs end that have waited long enough for a healthy one.
+    let slow = disk.and_then(|machine| storage.disk(machine).defects(file).slow).unwrap_or_default();
+    let deadline = Some(Deadline { clock: ClockKind::Monotonic, at: since + length + slow });
+    if call.has_passed(deadline) {
+        return None;
     }
+    Some(Outcome::Wait(Wait { source: disk.map(Source::Disk), ..Wait::until(deadline, OnSignal::Defer) }))
+}
 
-    /// Makes an fsync. The real disk never sees it.
-    pub(super) fn sync_on(
-        &mut self,
-        call: &Call,
-        disk: Option<MachineId>,
-        file: Option<DiskFile>,
-        only_data: bool,
-    ) -> CallResult {
-        let Some(machine) = disk else { return Ok(self.await_sync(call, None, None).unwrap_or(Outcome::DONE)) };
+/// Makes an fsync of what lies on no model of a disk, which only takes its time. The real disk never sees one.
+pub(super) fn sync_elsewhere(storage: &mut Storage, call: &mut Call) -> CallResult {
+    Ok(await_sync(storage, call, None, None).unwrap_or(Outcome::DONE))
+}
 
-        let paths = |disk: &SimulatedDisk| Vec::from_iter(file.and_then(|file| disk.path_of(file)));
-        self.on_disk(call, machine, FileCall::Fsync, paths, |world| {
-            if let Some(wait) = world.await_sync(call, disk, file) {
-                return Ok(wait);
-            }
-            world.disk(machine).sync(file, only_data).map(|()| Outcome::DONE).map_err(CallError::from)
-        })
-    }
+/// Makes an fsync of a file on the disk of a machine, or of all that disk.
+pub(super) fn sync(
+    storage: &mut Storage,
+    call: &mut Call,
+    machine: MachineId,
+    file: Option<DiskFile>,
+    durable: Durable,
+) -> CallResult {
+    on_disk(storage, call, machine, FileCall::Fsync, paths_of(file), |storage, call| {
+        if let Some(wait) = await_sync(storage, call, Some(machine), file) {
+            return Ok(wait);
+        }
+
+        storage.disk(machine).sync(file, durable == Durable::Data)?;
+        Ok(Outcome::DONE)
+    })
+}
+
+/// Returns the function that names an open file for triggers.
+pub(super) fn paths_of(file: Option<DiskFile>) -> impl FnOnce(&SimulatedDisk) -> Vec<PathBuf> {
+    move |disk| Vec::from_iter(file.and_then(|file| disk.path_of(file)))
 }

@@ -1,9 +1,9 @@
-//! The calls that open, make, remove and rename files by their names.
+//! The calls that make, remove, rename and truncate files by their names.
 
 use std::ffi::OsString;
 use std::fs;
 use std::os::fd::OwnedFd;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use grudge_linux::disk::{DiskPath, FileCall};
 use nix::errno::Errno;
@@ -11,22 +11,24 @@ use nix::fcntl::AtFlags;
 use nix::libc;
 use nix::sys::stat::{fstat, fstatat};
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
-use syscalls::Sysno;
 
-use super::{Call, CallError, CallResult, Outcome};
-use crate::abi::OpenHow;
+use super::arguments::At;
+use super::disk::on_disk;
+use super::{Call, CallResult, Outcome};
+use crate::abi::Fd;
 use crate::descriptor::path_of;
-use crate::machine::{MachineId, proc_files};
-use crate::world::World;
+use crate::machine::MachineId;
+use crate::proc_files;
+use crate::storage::Storage;
 
-/// The flags of open(2) that would let the real disk make the caller wait.
-const WAITING_FLAGS: i32 = libc::O_SYNC | libc::O_DSYNC | libc::O_DIRECT;
-
-/// The arguments that name a file: the descriptor of a folder, and the address of a path.
-#[derive(Clone, Copy)]
-pub(super) struct At {
-    pub folder: i32,
-    pub path: u64,
+/// What a call gives a name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NewName {
+    Folder,
+    /// A new file of any other type.
+    File,
+    /// A file that has a name already.
+    Link,
 }
 
 /// A name in a folder that exists.
@@ -39,24 +41,12 @@ pub(super) struct Name {
 }
 
 impl Name {
-    /// Describes the file that has the name, or with `follows` that to which it leads.
-    pub(super) fn stat(&self, follows: bool) -> Option<libc::stat> {
-        let flags = if follows { AtFlags::empty() } else { AtFlags::AT_SYMLINK_NOFOLLOW };
-        fstatat(&self.folder, self.leaf.as_os_str(), flags).ok()
-    }
-
-    fn paths(&self) -> Vec<std::path::PathBuf> {
-        Vec::from_iter(self.on_disk.as_ref().and_then(|(_, path)| path.for_node()))
-    }
-}
-
-impl World {
-    pub(super) fn name_at(&self, call: &Call, at: At) -> Result<Option<Name>, Errno> {
-        Ok(self.resolve(call, at.folder, &call.tracee.read_path(at.path)?))
+    pub(super) fn at(storage: &Storage, call: &Call, at: At) -> Result<Option<Name>, Errno> {
+        Ok(Name::resolve(storage, call, at.folder, &call.tracee.read_path(at.path)?))
     }
 
     /// Finds the folder of a path as the caller would. Returns none if the kernel will refuse the call anyway.
-    pub(super) fn resolve(&self, call: &Call, folder: i32, path: &Path) -> Option<Name> {
+    pub(super) fn resolve(storage: &Storage, call: &Call, folder: Fd, path: &Path) -> Option<Name> {
         let Component::Normal(leaf) = path.components().next_back()? else { return None };
         if path.as_os_str().as_encoded_bytes().ends_with(b"/.") {
             return None;
@@ -65,7 +55,7 @@ impl World {
         let own = format!("/proc/{}", call.tracee.0);
         let parent = match folder {
             _ if path.is_absolute() => path.parent()?.to_owned(),
-            libc::AT_FDCWD => fs::read_link(format!("{own}/cwd")).ok()?.join(path.parent()?),
+            Fd::WORKING_FOLDER => fs::read_link(format!("{own}/cwd")).ok()?.join(path.parent()?),
             _ => fs::read_link(format!("{own}/fd/{folder}")).ok()?.join(path.parent()?),
         };
 
@@ -81,230 +71,186 @@ impl World {
         };
 
         let folder_stat = fstat(&folder).ok()?;
-        let found =
-            if self.may_use_disk(call) { self.find_on_disk(call, &path_of(&folder), folder_stat.st_ino) } else { None };
-        let on_disk = found.and_then(|(machine, path)| Some((machine, path.entry(leaf)?)));
+        let mut on_disk = None;
+        if storage.may_use_disk(call)
+            && let Some((machine, path)) = storage.find_on_disk(call, &path_of(&folder), folder_stat.st_ino)
+        {
+            on_disk = path.entry(leaf).map(|entry| (machine, entry));
+        }
         Some(Name { folder, folder_stat, leaf: leaf.to_owned(), on_disk })
     }
 
-    fn touch_folder(&mut self, call: &Call, name: &Name) {
-        let folder = self.inode(call, &name.folder_stat);
-        self.touch(call, &folder);
+    /// Describes the file that has the name, or with `follows` that to which it leads.
+    pub(super) fn stat(&self, follows: bool) -> Option<libc::stat> {
+        let flags = if follows { AtFlags::empty() } else { AtFlags::AT_SYMLINK_NOFOLLOW };
+        fstatat(&self.folder, self.leaf.as_os_str(), flags).ok()
     }
 
-    /// Makes a call on a name by `act`, on its disk if it has one.
-    fn on_name(
-        &mut self,
-        call: &Call,
-        name: &Name,
+    fn paths(&self) -> Vec<PathBuf> {
+        Vec::from_iter(self.on_disk.as_ref().and_then(|(_, path)| path.for_node()))
+    }
+
+    pub(super) fn is_on_disk(&self) -> bool {
+        self.on_disk.is_some()
+    }
+
+    /// Makes a call on it by `act`, on its disk if it has one.
+    pub(super) fn change<P: AsMut<Storage>>(
+        &self,
+        parts: &mut P,
+        call: &mut Call,
         kind: FileCall,
-        act: impl FnOnce(&mut World) -> CallResult,
+        act: impl FnOnce(&mut P, &mut Call) -> CallResult,
     ) -> CallResult {
-        match &name.on_disk {
-            Some((machine, _)) => self.on_disk(call, *machine, kind, |_| name.paths(), act),
-            None => act(self),
+        match &self.on_disk {
+            Some((machine, _)) => on_disk(parts, call, *machine, kind, |_| self.paths(), act),
+            None => act(parts, call),
         }
     }
 
-    /// Notes a name that the kernel has just made.
-    fn note_made(&mut self, call: &Call, name: &Name) -> Result<(), Errno> {
-        let is_link = matches!(call.number, Sysno::link | Sysno::linkat);
-        if let Some(stat) = name.stat(false).filter(|_| !is_link) {
-            self.inodes.forget(self.process(call.process).container(), &stat);
-            let inode = self.inode(call, &stat);
-            self.touch(call, &inode);
-        }
-
-        self.touch_folder(call, name);
-        name.on_disk.as_ref().map_or(Ok(()), |(machine, path)| self.disk(*machine).made(path, is_link))
+    fn touch_folder(&self, storage: &mut Storage, call: &Call) {
+        let folder = storage.inode(call, &self.folder_stat);
+        storage.touch(call, &folder);
     }
 
-    pub(super) fn create(&mut self, call: &Call) -> CallResult {
-        let [path, mode, ..] = call.arguments;
-        let flags = libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC;
-        self.open_with(call, At { folder: libc::AT_FDCWD, path }, flags, mode)
+    /// Notes that the kernel has just made it.
+    pub(super) fn note_made(&self, storage: &mut Storage, call: &Call, kind: NewName) -> Result<(), Errno> {
+        // A new file may have got the number of one that is gone.
+        let is_link = kind == NewName::Link;
+        if !is_link && let Some(stat) = self.stat(false) {
+            storage.forget(call, &stat);
+            let inode = storage.inode(call, &stat);
+            storage.touch(call, &inode);
+        }
+
+        self.touch_folder(storage, call);
+        self.on_disk.as_ref().map_or(Ok(()), |(machine, path)| storage.disk(*machine).made(path, is_link))
     }
 
-    /// Handles a call whose flags are the argument with this index.
-    pub(super) fn open(&mut self, call: &Call, at: At, index: usize) -> CallResult {
-        self.open_with(call, at, call.int(index), call.arguments[index + 1])
-    }
-
-    /// Handles openat2(2). What only the real disk or its cache could decide fails as on a kernel without that call.
-    pub(super) fn open_restricted(&mut self, call: &Call, at: At) -> CallResult {
-        let OpenHow { flags, mode, resolve } = call.tracee.read(call.arguments[2])?;
-        let flags = flags as i32;
-        if flags & WAITING_FLAGS != 0 || resolve & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
-            return Err(Errno::ENOSYS.into());
-        }
-        self.open_with(call, at, flags, mode)
-    }
-
-    fn open_with(&mut self, call: &Call, at: At, flags: i32, mode: u64) -> CallResult {
-        let is_harness = self.is_harness(call.machine);
-        let changes = flags & (libc::O_CREAT | libc::O_TRUNC | WAITING_FLAGS) != 0;
-        if is_harness && !changes {
-            return Ok(Outcome::Pass);
-        }
-
-        let path = call.tracee.read_path(at.path)?;
-        if !is_harness && proc_files::is_hidden(&path) {
-            return Err(Errno::ENOENT.into());
-        }
-
-        // A disk has to know all open files, since it flips no bit of those.
-        let may_be_on_disk = self.may_use_disk(call) && !path.starts_with("/proc");
-        if may_be_on_disk && flags & libc::O_TMPFILE == libc::O_TMPFILE {
-            // As on the disk layer of real runs, whose model knows files by their names.
-            let inside = self.resolve(call, at.folder, &path.join("file"));
-            if inside.is_some_and(|name| name.on_disk.is_some()) {
-                return Err(Errno::EOPNOTSUPP.into());
-            }
-        }
-
-        let writes_to_disk = may_be_on_disk && flags & libc::O_ACCMODE != libc::O_RDONLY;
-        if !changes && !writes_to_disk {
-            return Ok(Outcome::Pass);
-        }
-
-        let open = |world: &mut World| -> Result<i64, CallError> {
-            if call.number == Sysno::openat2 {
-                return world.execute_call(call);
-            }
-            let arguments = [at.folder as u64, at.path, (flags & !WAITING_FLAGS) as u64, mode, 0, 0];
-            world.execute_instead(call, Sysno::openat, arguments)
-        };
-        let learn = |world: &mut World, descriptor: i64| -> CallResult {
-            if let Some(file) = world.description(call, descriptor as i32)?.file() {
-                file.syncs_writes.set(flags & libc::O_DSYNC != 0);
-                if flags & libc::O_TRUNC != 0 {
-                    world.touch(call, &file.inode);
-                }
-            }
-            Ok(Outcome::Return(descriptor))
-        };
-
-        let name = if changes { self.resolve(call, at.folder, &path) } else { None };
-        match name.as_ref().map(|name| (name, name.stat(false))) {
-            Some((name, None)) if flags & libc::O_CREAT != 0 => self.on_name(call, name, FileCall::Create, |world| {
-                let descriptor = open(world)?;
-                world.note_made(call, name)?;
-                learn(world, descriptor)
-            }),
-            Some((name, Some(stat))) if flags & (libc::O_TRUNC | libc::O_EXCL) == libc::O_TRUNC && stat.st_size > 0 => {
-                self.on_name(call, name, FileCall::Truncate, |world| {
-                    world.before_truncating(call, name, 0)?;
-                    open(world).and_then(|descriptor| learn(world, descriptor))
-                })
-            }
-            _ => open(self).and_then(|descriptor| learn(self, descriptor)),
-        }
-    }
-
-    /// Tells the disk that the file with a name is about to get this length.
-    fn before_truncating(&mut self, call: &Call, name: &Name, length: u64) -> Result<(), Errno> {
-        let Some(stat) = name.stat(false).filter(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG) else {
+    /// Tells the disk that its file is about to get this length.
+    pub(super) fn before_truncating(&self, storage: &mut Storage, call: &Call, length: u64) -> Result<(), Errno> {
+        let Some(stat) = self.stat(false).filter(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG) else {
             return Ok(());
         };
-        let inode = self.inode(call, &stat);
-        self.touch(call, &inode);
+        let inode = storage.inode(call, &stat);
+        storage.touch(call, &inode);
 
-        let path = || path_of(&name.folder).join(&name.leaf);
-        let found = if self.may_use_disk(call) { self.find_on_disk(call, &path(), stat.st_ino) } else { None };
-        let Some((machine, path)) = found else { return Ok(()) };
+        if !storage.may_use_disk(call) {
+            return Ok(());
+        }
+        let path = path_of(&self.folder).join(&self.leaf);
+        let Some((machine, path)) = storage.find_on_disk(call, &path, stat.st_ino) else { return Ok(()) };
 
-        let disk = self.disk(machine);
+        let disk = storage.disk(machine);
         let file = disk.open_file(&path, true)?;
         let noted = disk.before_resize(file, length);
         disk.close(file);
         noted
     }
+}
 
-    pub(super) fn truncate(&mut self, call: &Call, at: At) -> CallResult {
-        let length = u64::try_from(call.arguments[1].cast_signed()).map_err(|_| Errno::EINVAL)?;
-        let Some(name) = self.name_at(call, at)? else { return Ok(Outcome::Pass) };
+pub(super) fn truncate(storage: &mut Storage, call: &mut Call, at: At, length: i64) -> CallResult {
+    let length = u64::try_from(length).map_err(|_| Errno::EINVAL)?;
+    let Some(name) = Name::at(storage, call, at)? else { return Ok(Outcome::Pass) };
 
-        self.on_name(call, &name, FileCall::Truncate, |world| {
-            world.before_truncating(call, &name, length)?;
-            Ok(Outcome::Pass)
-        })
+    name.change(storage, call, FileCall::Truncate, |storage, call| {
+        name.before_truncating(storage, call, length)?;
+        Ok(Outcome::Pass)
+    })
+}
+
+pub(crate) fn make(storage: &mut Storage, call: &mut Call, at: At, kind: NewName) -> CallResult {
+    let path = call.tracee.read_path(at.path)?;
+    if !call.is_of_harness && proc_files::is_hidden(&path) {
+        return Err(Errno::EACCES.into());
     }
 
-    pub(super) fn make_name(&mut self, call: &Call, at: At) -> CallResult {
-        let path = call.tracee.read_path(at.path)?;
-        if !self.is_harness(call.machine) && proc_files::is_hidden(&path) {
-            return Err(Errno::EACCES.into());
+    let name = Name::resolve(storage, call, at.folder, &path);
+    make_at(storage, call, name, kind)
+}
+
+/// Lets the kernel make a call that gives something this name.
+pub(super) fn make_at(storage: &mut Storage, call: &mut Call, name: Option<Name>, kind: NewName) -> CallResult {
+    let Some(name) = name.filter(|name| name.stat(false).is_none()) else { return Ok(Outcome::Pass) };
+
+    name.change(storage, call, FileCall::Create, |storage, call| {
+        // As on ext4, a folder needs a block, and an empty file does not.
+        if kind == NewName::Folder
+            && let Some((machine, _)) = name.on_disk
+            && storage.disk(machine).defects(None).full
+        {
+            return Err(Errno::ENOSPC.into());
         }
-        self.make_at(call, self.resolve(call, at.folder, &path))
+
+        let result = call.execute()?;
+        name.note_made(storage, call, kind)?;
+        Ok(Outcome::Return(result))
+    })
+}
+
+/// Forgets a file that has lost a name, if it has no other.
+fn note_removed(storage: &mut Storage, call: &Call, stat: &libc::stat) {
+    if stat.st_nlink == 1 || stat.st_mode & libc::S_IFMT == libc::S_IFDIR {
+        storage.forget(call, stat);
     }
+}
 
-    /// Lets the kernel make a call that gives something this name.
-    pub(super) fn make_at(&mut self, call: &Call, name: Option<Name>) -> CallResult {
-        let Some(name) = name.filter(|name| name.stat(false).is_none()) else { return Ok(Outcome::Pass) };
+/// A disk removes and renames by itself, since it keeps what is removed until that is durable.
+pub(crate) fn remove(storage: &mut Storage, call: &mut Call, at: At, flags: i32) -> CallResult {
+    let Some(name) = Name::at(storage, call, at)? else { return Ok(Outcome::Pass) };
+    let Some(stat) = name.stat(false) else { return Ok(Outcome::Pass) };
 
-        self.on_name(call, &name, FileCall::Create, |world| {
-            // As on ext4, a folder needs a block, and an empty file does not.
-            let is_folder = matches!(call.number, Sysno::mkdir | Sysno::mkdirat);
-            if is_folder && name.on_disk.as_ref().is_some_and(|(machine, _)| world.disk(*machine).defects(None).full) {
-                return Err(Errno::ENOSPC.into());
-            }
-
-            let result = world.execute_call(call)?;
-            world.note_made(call, &name)?;
-            Ok(Outcome::Return(result))
-        })
-    }
-
-    /// Forgets a file that has lost this name, if it has no other.
-    fn note_removed(&mut self, call: &Call, stat: &libc::stat) {
-        if stat.st_nlink == 1 || stat.st_mode & libc::S_IFMT == libc::S_IFDIR {
-            self.inodes.forget(self.process(call.process).container(), stat);
+    name.change(storage, call, FileCall::Unlink, |storage, call| {
+        match &name.on_disk {
+            Some((machine, path)) => storage.disk(*machine).remove(path, flags & libc::AT_REMOVEDIR != 0)?,
+            None => drop(call.execute()?),
         }
-    }
 
-    /// A disk removes and renames by itself, since it keeps what is removed until that is durable.
-    pub(super) fn remove_name(&mut self, call: &Call, at: At, is_folder: bool) -> CallResult {
-        let Some(name) = self.name_at(call, at)? else { return Ok(Outcome::Pass) };
-        let Some(stat) = name.stat(false) else { return Ok(Outcome::Pass) };
+        note_removed(storage, call, &stat);
+        name.touch_folder(storage, call);
+        Ok(Outcome::DONE)
+    })
+}
 
-        self.on_name(call, &name, FileCall::Unlink, |world| {
-            match &name.on_disk {
-                Some((machine, path)) => world.disk(*machine).remove(path, is_folder)?,
-                None => drop(world.execute_call(call)?),
-            }
+pub(crate) fn rename(storage: &mut Storage, call: &mut Call, from: At, to: At, flags: u32) -> CallResult {
+    let (Some(from), Some(to)) = (Name::at(storage, call, from)?, Name::at(storage, call, to)?) else {
+        return Ok(Outcome::Pass);
+    };
+    let Some(moved) = from.stat(false) else { return Ok(Outcome::Pass) };
 
-            world.note_removed(call, &stat);
-            world.touch_folder(call, &name);
+    // With any flag, the file that has the new name keeps a name.
+    let replaced = to.stat(false).filter(|other| flags == 0 && other.st_ino != moved.st_ino);
+
+    match (&from.on_disk, &to.on_disk) {
+        (Some((machine, old)), Some((other, new))) if machine == other => on_disk(
+            storage,
+            call,
+            *machine,
+            FileCall::Rename,
+            |_| paths_of_both(&from, &to),
+            |storage, call| {
+                storage.disk(*machine).rename(old, new, flags)?;
+                note_renamed(storage, call, &from, &to, replaced);
+                Ok(Outcome::DONE)
+            },
+        ),
+        (None, None) => {
+            call.execute()?;
+            note_renamed(storage, call, &from, &to, replaced);
             Ok(Outcome::DONE)
-        })
-    }
-
-    pub(super) fn rename(&mut self, call: &Call, from: At, to: At, how: u32) -> CallResult {
-        let (Some(from), Some(to)) = (self.name_at(call, from)?, self.name_at(call, to)?) else {
-            return Ok(Outcome::Pass);
-        };
-        let Some(moved) = from.stat(false) else { return Ok(Outcome::Pass) };
-        let replaced = to.stat(false).filter(|other| how == 0 && other.st_ino != moved.st_ino);
-
-        let note = |world: &mut World| {
-            if let Some(replaced) = &replaced {
-                world.note_removed(call, replaced);
-            }
-            world.touch_folder(call, &from);
-            world.touch_folder(call, &to);
-            Ok(Outcome::DONE)
-        };
-
-        match (&from.on_disk, &to.on_disk) {
-            (Some((machine, old)), Some((other, new))) if machine == other => {
-                let paths = |_: &_| [from.paths(), to.paths()].concat();
-                self.on_disk(call, *machine, FileCall::Rename, paths, |world| {
-                    world.disk(*machine).rename(old, new, how)?;
-                    note(world)
-                })
-            }
-            (None, None) => self.execute_call(call).and_then(|_| note(self)),
-            _ => Err(Errno::EXDEV.into()),
         }
+        _ => Err(Errno::EXDEV.into()),
     }
+}
+
+fn paths_of_both(from: &Name, to: &Name) -> Vec<PathBuf> {
+    [from.paths(), to.paths()].concat()
+}
+
+fn note_renamed(storage: &mut Storage, call: &Call, from: &Name, to: &Name, replaced: Option<libc::stat>) {
+    if let Some(replaced) = replaced {
+        note_removed(storage, call, &replaced);
+    }
+    from.touch_folder(storage, call);
+    to.touch_folder(storage, call);
 }

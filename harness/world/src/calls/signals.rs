@@ -2,136 +2,116 @@
 
 use std::cell::Cell;
 
+use nix::errno::Errno;
 use nix::libc;
-use nix::unistd::getpgid;
-use syscalls::Sysno;
 
+use super::arguments::{Replaceable, Timeout};
 use super::{Call, CallResult, Outcome};
+use crate::abi::{Fd, Pointer, Sigaction, SignalSet};
 use crate::descriptor::Kind;
-use crate::process::{FaultAction, ProcessId, ThreadId};
-use crate::time;
-use crate::tracee::Tracee;
+use crate::process::{ProcessId, Processes, ThreadId};
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 
-impl World {
-    /// Handles the one rt_sigaction(2) that the filter shows, that for SIGSEGV.
-    pub(super) fn set_fault_action(&mut self, call: &Call) -> CallResult {
-        if let Some(action) = call.tracee.read_optional(call.arguments[1])? {
-            self.process_mut(call.process).fault_action = FaultAction::of(action);
-        }
-        Ok(Outcome::Pass)
+/// Handles the one rt_sigaction(2) that the filter shows, that for SIGSEGV.
+pub(super) fn set_fault_action(processes: &mut Processes, call: &Call, action: Pointer<Sigaction>) -> CallResult {
+    if let Some(action) = call.tracee.read_optional(action)? {
+        processes.process_mut(call.process).set_fault_action(action);
+    }
+    Ok(Outcome::Pass)
+}
+
+pub(super) fn kill(world: &mut World, call: &mut Call, id: i32, signal: Replaceable) -> CallResult {
+    if signal.value() == 0 {
+        return Ok(Outcome::Pass);
     }
 
-    pub(super) fn kill(&mut self, call: &Call) -> CallResult {
-        let signal = call.int(1);
-        if signal == 0 {
-            return Ok(Outcome::Pass);
-        }
+    let receivers = world.processes.named_by(call.process, id);
+    signal_each(world, call, &receivers, None, signal)
+}
 
-        let receivers = self.receivers(call, call.int(0));
-        self.signal_each(call, &receivers, None, signal)
+pub(super) fn kill_thread(world: &mut World, call: &mut Call, id: i32, signal: Replaceable) -> CallResult {
+    if signal.value() == 0 {
+        return Ok(Outcome::Pass);
     }
 
-    pub(super) fn kill_thread(&mut self, call: &Call) -> CallResult {
-        let first = usize::from(call.number != Sysno::tkill);
-        let (id, signal) = (call.int(first), call.int(first + 1));
-        if signal == 0 {
-            return Ok(Outcome::Pass);
-        }
+    let thread = world.processes.find_thread(call.process, id);
+    let receiver = thread.map(|thread| world.processes.thread(thread).process());
+    signal_each(world, call, receiver.as_slice(), thread, signal)
+}
 
-        let thread = self.find_thread(call.process, id);
-        let receivers = Vec::from_iter(thread.map(|thread| self.thread(thread).process));
-        self.signal_each(call, &receivers, thread, signal)
+fn signal_each(
+    world: &mut World,
+    call: &mut Call,
+    receivers: &[ProcessId],
+    thread: Option<ThreadId>,
+    signal: Replaceable,
+) -> CallResult {
+    // It may be a zombie, or there may be no such process. None outside the world is given a signal.
+    if receivers.is_empty() {
+        return call.execute_with(signal, 0).map(Outcome::Return);
     }
 
-    /// Returns the processes that the first argument of kill(2) names.
-    pub(super) fn receivers(&mut self, call: &Call, id: i32) -> Vec<ProcessId> {
-        if id > 0 {
-            return Vec::from_iter(self.find_thread(call.process, id).map(|thread| self.thread(thread).process));
+    let signal = signal.value();
+    if !matches!(signal, libc::SIGKILL | libc::SIGSTOP) {
+        call.execute()?;
+        for receiver in receivers {
+            world.processes.note_signal(&mut world.scheduler, *receiver, thread, signal);
         }
-
-        let caller = self.process(call.process);
-        let depth = caller.depth();
-        let is_named = |other: &ProcessId| {
-            let process = self.process(*other);
-            match id {
-                0 => getpgid(Some(process.pid)) == getpgid(Some(caller.pid)),
-                -1 => *other != call.process && !(process.is_init() && process.container() == caller.container()),
-                _ => {
-                    Tracee(process.pid).status().is_ok_and(|it| it.ids("NSpgid").get(depth) == Some(&id.wrapping_neg()))
-                }
-            }
-        };
-        self.visible_from(call.process).into_iter().filter(is_named).collect()
+        return Ok(Outcome::DONE);
     }
 
-    fn signal_each(
-        &mut self,
-        call: &Call,
-        receivers: &[ProcessId],
-        thread: Option<ThreadId>,
-        signal: i32,
-    ) -> CallResult {
-        // It may be a zombie, or there may be no such process. None outside the world is given a signal.
-        if receivers.is_empty() {
-            let mut arguments = call.arguments;
-            arguments[if matches!(call.number, Sysno::tgkill | Sysno::rt_tgsigqueueinfo) { 2 } else { 1 }] = 0;
-            return self.execute_instead(call, call.number, arguments).map(Outcome::Return);
+    for receiver in receivers.iter().rev() {
+        // It may have ended with the container of an earlier one.
+        if !world.processes.has_process(*receiver) {
+            continue;
         }
 
-        if !matches!(signal, libc::SIGKILL | libc::SIGSTOP) {
-            self.execute_call(call)?;
-            for receiver in receivers {
-                self.note_signal(*receiver, thread, signal);
-            }
-            return Ok(Outcome::DONE);
+        // An init takes neither signal from within its container.
+        let process = world.processes.process(*receiver);
+        if !process.is_init() || process.container() != call.container {
+            world.send_signal(*receiver, signal)?;
         }
+    }
+    Ok(Outcome::DONE)
+}
 
-        // An init takes neither from within its container.
-        let container = self.process(call.process).container();
-        for receiver in receivers.iter().rev() {
-            if self.processes.get(receiver).is_some_and(|it| !it.is_init() || it.container() != container) {
-                self.send_signal(*receiver, signal)?;
-            }
-        }
-        Ok(Outcome::DONE)
+/// Waits for any signal, with this mask unless it is null.
+pub(crate) fn suspend(mask: Pointer<SignalSet>) -> CallResult {
+    Ok(Outcome::Wait(Wait { mask, ..Wait::until(None, OnSignal::Fail) }))
+}
+
+/// Handles sigtimedwait(2).
+pub(super) fn take(processes: &Processes, call: &mut Call, wanted: Pointer<SignalSet>, limit: Timeout) -> CallResult {
+    if processes.thread(call.thread).has_pending_signal(call.tracee.read(wanted)?) {
+        return Ok(Outcome::Pass);
     }
 
-    pub(super) fn await_signal(call: &Call) -> CallResult {
-        let mask = if call.number == Sysno::rt_sigsuspend { call.arguments[0] } else { 0 };
-        Ok(Outcome::Wait(Wait { deadline: None, on_signal: OnSignal::Fail, mask }))
+    let deadline = call.deadline(limit.read(call.tracee)?);
+    if call.has_passed(deadline) {
+        return Ok(Outcome::idle_error(Errno::EAGAIN));
     }
+    Ok(Outcome::Wait(Wait::until(deadline, OnSignal::Fail).on(Source::Signals(call.process))))
+}
 
-    /// Handles sigtimedwait(2).
-    pub(super) fn take_signal(&mut self, call: &Call) -> CallResult {
-        let wanted: u64 = call.tracee.read(call.arguments[0])?;
-        if self.has_pending_signal(call.thread, wanted) {
-            return Ok(Outcome::Pass);
-        }
+/// The kernel's signalfd is read as it is. But it is ready only for the process that has the signal, so the world
+/// cannot ask a copy.
+pub(crate) fn signalfd(
+    world: &mut World,
+    call: &mut Call,
+    changed: Fd,
+    mask: Pointer<SignalSet>,
+    flags: i32,
+) -> CallResult {
+    const NEW: Fd = Fd(-1);
 
-        let limit = call.tracee.read_optional(call.arguments[2])?.map(time::of_timespec).transpose()?;
-        let deadline = self.deadline(call, limit);
-        if self.has_passed(call, deadline) {
-            return Ok(Outcome::Idle(-i64::from(libc::EAGAIN)));
-        }
+    let mask = call.tracee.read(mask)?;
+    let descriptor = call.execute_for_descriptor()?;
 
-        self.watch(call.thread, Source::Signals(call.process));
-        Ok(Outcome::Wait(Wait::until(deadline, OnSignal::Fail)))
+    if changed == NEW {
+        call.descriptors.add(descriptor, Kind::Signals(Cell::new(mask)), flags);
+    } else if let Kind::Signals(known) = &world.description(call, changed)?.kind {
+        known.set(mask);
     }
-
-    /// The kernel's signalfd is read as it is. But it is ready only for the process that has the signal, so the world
-    /// cannot ask a copy.
-    pub(super) fn signalfd(&mut self, call: &Call) -> CallResult {
-        let mask: u64 = call.tracee.read(call.arguments[1])?;
-        let descriptor = self.execute_call(call)?;
-
-        if call.int(0) == -1 {
-            let flags = if call.number == Sysno::signalfd4 { call.int(3) } else { 0 };
-            self.add_descriptor(call, descriptor, Kind::Signals(Cell::new(mask)), flags);
-        } else if let Kind::Signals(known) = &self.description(call, call.int(0))?.kind {
-            known.set(mask);
-        }
-        Ok(Outcome::Return(descriptor))
-    }
+    Ok(Outcome::descriptor(descriptor))
 }

@@ -6,6 +6,7 @@
 
 mod functions;
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
@@ -15,12 +16,9 @@ use nix::libc;
 use object::{Object, ObjectSection, ObjectSymbol};
 use rustc_hash::FxHashSet;
 
-use crate::arch::BREAKPOINT;
-use crate::arch::CallRegisters;
+use crate::arch::{BREAKPOINT, CallRegisters};
 use crate::halt::Halt;
-use crate::process::{ProcessId, Thread, ThreadId};
-use crate::tracee::Stop;
-use crate::world::World;
+use crate::process::{Process, ProcessId, Processes, ThreadId};
 use functions::Elf;
 
 /// The bytes that a tracer writes at once.
@@ -39,11 +37,13 @@ const NODE_JS: &str = "_ZN4node5StartEiPPc";
 const LIFE_OF_TOOL: Duration = Duration::from_secs(1);
 
 /// The programs that nodes have executed.
-#[derive(Default)]
 pub(crate) struct Coverage {
+    is_recorded: bool,
     programs: Vec<Program>,
     /// Those that get no breakpoints, and need not be read again.
     spared: Vec<ProgramFile>,
+    /// The processes that have breakpoints.
+    loaded: BTreeMap<ProcessId, LoadedCode>,
 }
 
 struct Program {
@@ -77,7 +77,7 @@ struct Function {
 
 /// The code of a program in the memory of a process.
 #[derive(Clone, Copy)]
-pub(crate) struct LoadedCode {
+struct LoadedCode {
     program: usize,
     address: u64,
     /// The time of the history at which it was loaded, unless that was earlier.
@@ -96,6 +96,101 @@ pub struct FunctionRecord<'a> {
 }
 
 impl Coverage {
+    /// Without `is_recorded`, no program gets breakpoints.
+    pub(crate) fn new(is_recorded: bool) -> Coverage {
+        Coverage { is_recorded, programs: Vec::new(), spared: Vec::new(), loaded: BTreeMap::new() }
+    }
+
+    pub(crate) fn has_breakpoints(&self) -> bool {
+        !self.programs.is_empty()
+    }
+
+    /// Returns the functions of the servers of all nodes.
+    pub(crate) fn functions(&self) -> impl Iterator<Item = FunctionRecord<'_>> {
+        self.programs.iter().filter(|program| program.is_server).flat_map(|program| {
+            let name = &program.file.name;
+            program.functions.iter().map(|it| FunctionRecord { program: name, name: &it.name, entered: it.entered })
+        })
+    }
+
+    /// Sets the breakpoints in a process of a node that has just executed its program, at this time of the history.
+    pub(crate) fn begin_program(&mut self, id: ProcessId, process: &Process, now: Option<Duration>) {
+        if self.is_recorded
+            && let Some(code) = self.set_breakpoints(process, now)
+        {
+            self.loaded.insert(id, code);
+        }
+    }
+
+    /// Notes that a process has got a copy of the memory of its parent.
+    pub(crate) fn inherit(&mut self, parent: ProcessId, child: ProcessId) {
+        if let Some(code) = self.loaded.get(&parent) {
+            self.loaded.insert(child, *code);
+        }
+    }
+
+    pub(crate) fn end_program(&mut self, id: ProcessId) {
+        self.loaded.remove(&id);
+    }
+
+    /// Notes that a process listens for connections. A small server may enter no new function once the run has begun.
+    pub(crate) fn note_server(&mut self, id: ProcessId) {
+        if let Some(loaded) = self.loaded.get(&id) {
+            self.programs[loaded.program].is_server = true;
+        }
+    }
+
+    /// Returns true if the SIGTRAP of the running thread comes from a breakpoint. It then stands before its function
+    /// again. `now` is the time of the history.
+    pub(crate) fn pass_breakpoint(
+        &mut self,
+        processes: &Processes,
+        id: ThreadId,
+        now: Option<Duration>,
+    ) -> Result<bool, Halt> {
+        let tracee = processes.thread(id).tracee();
+        let process = processes.thread(id).process();
+        let Some(loaded) = self.loaded.get(&process) else { return Ok(false) };
+
+        let registers = tracee.registers()?;
+        let breakpoint = registers.breakpoint();
+        let offset = breakpoint.wrapping_sub(loaded.address) as usize;
+
+        let Program { code, functions, is_server, .. } = &mut self.programs[loaded.program];
+        let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
+        functions[index].entered.get_or_insert(now.unwrap_or_default());
+        *is_server |= now > loaded.since.map(|since| since + LIFE_OF_TOOL);
+        code[offset] = functions[index].first_byte;
+
+        let offset = offset.min(code.len() - WORD);
+        let word = usize::from_ne_bytes(*code[offset..].first_chunk().expect("the code has a word"));
+        tracee.write_code(loaded.address + offset as u64, word)?;
+        tracee.set_registers(&registers.at_instruction(breakpoint))?;
+
+        // A process that cannot be written to now comes to the breakpoint itself.
+        for (other, code) in &self.loaded {
+            if *other != process && code.program == loaded.program {
+                let _ = processes.leader_of(processes.process(*other)).write_code(code.address + offset as u64, word);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns none if the process gets none.
+    fn set_breakpoints(&mut self, process: &Process, now: Option<Duration>) -> Option<LoadedCode> {
+        let folder = Path::new("/proc").join(process.pid().to_string());
+        let index = self.program_at(&folder.join("exe"))?;
+        let program = &self.programs[index];
+
+        let entry = process.image().auxiliary.iter().find(|entry| entry.key == libc::AT_ENTRY)?.value;
+        let address = program.start.wrapping_add(entry.wrapping_sub(program.entry));
+
+        // Unlike process_vm_writev(2), this file lets a tracer write to memory that is read-only.
+        let memory = File::options().write(true).open(folder.join("mem")).ok()?;
+        memory.write_all_at(&program.code, address).ok()?;
+        Some(LoadedCode { program: index, address, since: now })
+    }
+
     /// Returns the index of the program at a path of `/proc`, unless its functions cannot be found.
     fn program_at(&mut self, link: &Path) -> Option<usize> {
         let metadata = fs::metadata(link).ok().filter(|metadata| metadata.len() <= MAX_PROGRAM_BYTES)?;
@@ -147,82 +242,5 @@ impl Program {
             }
         }
         Some(Program { file, entry: elf.entry(), start, code, functions, is_server: false })
-    }
-}
-
-impl World {
-    /// Returns true if any program has got breakpoints.
-    #[must_use]
-    pub fn has_breakpoints(&self) -> bool {
-        self.coverage.as_ref().is_some_and(|coverage| !coverage.programs.is_empty())
-    }
-
-    /// Returns the functions of the servers of all nodes, if [`Settings::records_functions`](crate::Settings) is set.
-    pub fn functions(&self) -> impl Iterator<Item = FunctionRecord<'_>> {
-        let programs = self.coverage.iter().flat_map(|coverage| &coverage.programs);
-        programs.filter(|program| program.is_server).flat_map(|program| {
-            let name = &program.file.name;
-            program.functions.iter().map(|it| FunctionRecord { program: name, name: &it.name, entered: it.entered })
-        })
-    }
-
-    /// Sets the breakpoints in a process that has just executed its program. Returns none if it gets none.
-    pub(crate) fn set_breakpoints(&mut self, id: ProcessId) -> Option<LoadedCode> {
-        let process = &self.processes[&id];
-        let is_node = process.machine.0 < self.clients().0;
-        let coverage = self.coverage.as_mut().filter(|_| is_node)?;
-
-        let folder = Path::new("/proc").join(process.pid.to_string());
-        let index = coverage.program_at(&folder.join("exe"))?;
-        let program = &coverage.programs[index];
-
-        let entry = process.image.auxiliary.iter().find(|entry| entry.key == libc::AT_ENTRY)?.value;
-        let address = program.start.wrapping_add(entry.wrapping_sub(program.entry));
-
-        // Unlike process_vm_writev(2), this file lets a tracer write to memory that is read-only.
-        let memory = File::options().write(true).open(folder.join("mem")).ok()?;
-        memory.write_all_at(&program.code, address).ok()?;
-        Some(LoadedCode { program: index, address, since: self.history_time() })
-    }
-
-    /// Notes that a thread listens for connections. A small server may enter no new function once the run has begun.
-    pub(crate) fn note_server(&mut self, id: ThreadId) {
-        if let Some((loaded, coverage)) = self.process(self.thread(id).process).code.zip(self.coverage.as_mut()) {
-            coverage.programs[loaded.program].is_server = true;
-        }
-    }
-
-    /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
-    pub(crate) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
-        if stop != Stop::Signal(libc::SIGTRAP) {
-            return Ok(false);
-        }
-
-        let Thread { tracee, process, .. } = *self.thread(id);
-        let now = self.history_time();
-        let Some((loaded, coverage)) = self.process(process).code.zip(self.coverage.as_mut()) else { return Ok(false) };
-
-        let registers = tracee.registers()?;
-        let breakpoint = registers.breakpoint();
-        let offset = breakpoint.wrapping_sub(loaded.address) as usize;
-
-        let Program { code, functions, is_server, .. } = &mut coverage.programs[loaded.program];
-        let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
-        functions[index].entered.get_or_insert(now.unwrap_or_default());
-        *is_server |= now > loaded.since.map(|since| since + LIFE_OF_TOOL);
-        code[offset] = functions[index].first_byte;
-
-        let offset = offset.min(code.len() - WORD);
-        let word = usize::from_ne_bytes(*code[offset..].first_chunk().expect("the code has a word"));
-        tracee.write_code(loaded.address + offset as u64, word)?;
-        tracee.set_registers(&registers.at_instruction(breakpoint))?;
-
-        // A process that cannot be written to now comes to the breakpoint itself.
-        for (_, other) in self.processes.iter().filter(|(other, _)| **other != process) {
-            if let Some(code) = other.code.filter(|code| code.program == loaded.program) {
-                let _ = self.thread(other.threads[0]).tracee.write_code(code.address + offset as u64, word);
-            }
-        }
-        Ok(true)
     }
 }

@@ -8,11 +8,12 @@ use nix::libc;
 use rustc_hash::FxHashMap;
 
 use super::{Description, events};
+use crate::abi::Fd;
 use crate::arch::EpollEvent;
 use crate::wait::Source;
 
 /// A descriptor with the description that it had when it was added.
-type Key = (i32, Source);
+type Key = (Fd, Source);
 
 #[derive(Default)]
 pub(crate) struct Epoll {
@@ -46,7 +47,7 @@ impl Item {
 }
 
 impl Epoll {
-    pub(crate) fn add(&mut self, descriptor: i32, target: &Rc<Description>, interest: Interest) -> Result<(), Errno> {
+    pub(crate) fn add(&mut self, descriptor: Fd, target: &Rc<Description>, interest: Interest) -> Result<(), Errno> {
         let key = (descriptor, target.source());
         if self.items.contains_key(&key) {
             return Err(Errno::EEXIST);
@@ -56,12 +57,12 @@ impl Epoll {
         Ok(())
     }
 
-    pub(crate) fn change(&mut self, descriptor: i32, source: Source, interest: Interest) -> Result<(), Errno> {
+    pub(crate) fn change(&mut self, descriptor: Fd, source: Source, interest: Interest) -> Result<(), Errno> {
         self.items.get_mut(&(descriptor, source)).ok_or(Errno::ENOENT)?.interest = Some(interest);
         Ok(())
     }
 
-    pub(crate) fn remove(&mut self, descriptor: i32, source: Source) -> Result<(), Errno> {
+    pub(crate) fn remove(&mut self, descriptor: Fd, source: Source) -> Result<(), Errno> {
         if self.items.remove(&(descriptor, source)).ok_or(Errno::ENOENT)?.is_marked {
             self.marked.retain(|key| *key != (descriptor, source));
         }
@@ -70,15 +71,12 @@ impl Epoll {
 
     /// Returns true if it contains another instance, directly or not.
     pub(crate) fn contains(&self, other: Source) -> bool {
-        let leads_there = |item: &Item| {
-            let Some(target) = item.target.upgrade() else { return false };
-            target.source() == other || target.epoll().is_some_and(|inner| inner.borrow().contains(other))
-        };
-        self.items.values().any(leads_there)
+        let mut targets = self.items.values().filter_map(|item| item.target.upgrade());
+        targets.any(|it| it.source() == other || it.epoll().is_some_and(|inner| inner.borrow().contains(other)))
     }
 
     /// Notes that an item may have an event. Returns false if there is no such item.
-    pub(crate) fn mark(&mut self, descriptor: i32, source: Source) -> bool {
+    pub(crate) fn mark(&mut self, descriptor: Fd, source: Source) -> bool {
         let Some(item) = self.items.get_mut(&(descriptor, source)) else { return false };
         if !std::mem::replace(&mut item.is_marked, true) {
             self.marked.push_back((descriptor, source));
@@ -96,7 +94,7 @@ impl Epoll {
         self.has_quick_polls != Some(false) && (is_stale || !self.marked.is_empty())
     }
 
-    pub(super) fn has_event(&mut self, readiness: impl Fn(&Description) -> u32) -> bool {
+    pub(crate) fn has_event(&mut self, readiness: impl Fn(&Description) -> u32) -> bool {
         self.marked.iter().any(|key| self.items[key].events(&readiness) != 0)
     }
 
@@ -113,7 +111,11 @@ impl Epoll {
             item.is_marked = false;
 
             let events = item.events(&readiness);
-            let Some(interest) = item.interest.filter(|_| events != 0) else { continue };
+            if events == 0 {
+                continue;
+            }
+
+            let interest = item.interest.expect("an item without an interest has no events");
             taken.push(EpollEvent::new(events, interest.data));
 
             if interest.events & libc::EPOLLONESHOT as u32 != 0 {

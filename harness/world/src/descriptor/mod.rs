@@ -5,26 +5,27 @@
 //! stay the kernel's business.
 
 mod epoll;
+mod streams;
 mod table;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::fs::File;
-use std::os::fd::{AsFd, OwnedFd};
+use std::fs::{self, File};
+use std::os::fd::{AsFd, AsRawFd};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use grudge_linux::disk::{DiskFile, DiskPath};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::calls::Call;
+use crate::abi::SignalSet;
 use crate::machine::MachineId;
-use crate::machine::inodes::Inode;
 use crate::net::SocketId;
-use crate::process::timers::TimerId;
+use crate::storage::Inode;
+use crate::timers::TimerId;
 use crate::wait::Source;
-use crate::world::World;
 pub(crate) use epoll::{Epoll, Interest};
-pub(crate) use table::{PassedSocket, Streams, Table, path_of};
+pub(crate) use streams::{PassedSocket, Stream, Streams};
+pub(crate) use table::Table;
 
 /// The events of poll(2), which epoll shares.
 pub(crate) mod events {
@@ -44,15 +45,35 @@ pub(crate) mod events {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct DescriptionId(pub u64);
+pub(crate) struct DescriptionId(u64);
+
+/// What all descriptions of a world share.
+#[derive(Default)]
+pub(crate) struct Descriptions {
+    last_id: Cell<u64>,
+    closed: RefCell<Vec<Closed>>,
+}
+
+impl Descriptions {
+    fn add(self: &Rc<Descriptions>, kind: Kind, is_nonblocking: bool) -> Rc<Description> {
+        self.last_id.set(self.last_id.get() + 1);
+        let id = DescriptionId(self.last_id.get());
+        Rc::new(Description { id, kind, is_nonblocking: Cell::new(is_nonblocking), all: Rc::clone(self) })
+    }
+
+    /// Takes what is left of those that have lost their last descriptor.
+    pub(crate) fn take_closed(&self) -> Vec<Closed> {
+        self.closed.take()
+    }
+}
 
 /// An open file description (open(2)), which all its descriptors share.
 pub(crate) struct Description {
-    pub id: DescriptionId,
+    id: DescriptionId,
     pub kind: Kind,
     /// `O_NONBLOCK` of a kind that the world has itself.
     pub is_nonblocking: Cell<bool>,
-    closed: Rc<RefCell<Vec<Closed>>>,
+    all: Rc<Descriptions>,
 }
 
 pub(crate) enum Kind {
@@ -77,7 +98,7 @@ pub(crate) enum Kind {
     /// A timerfd.
     Timer(TimerId),
     /// A signalfd, with its mask.
-    Signals(Cell<u64>),
+    Signals(Cell<SignalSet>),
 }
 
 pub(crate) struct OpenFile {
@@ -113,10 +134,6 @@ pub(crate) struct Text {
     pub was_read: bool,
 }
 
-pub(crate) struct Stream {
-    pub copy: OwnedFd,
-}
-
 /// What has to be cleared up after the last descriptor of a description.
 pub(crate) enum Closed {
     Socket(SocketId),
@@ -138,6 +155,10 @@ impl Description {
         if let Kind::Epoll(epoll) = &self.kind { Some(epoll) } else { None }
     }
 
+    pub(crate) fn socket(&self) -> Option<SocketId> {
+        if let Kind::Socket(socket) = self.kind { Some(socket) } else { None }
+    }
+
     pub(crate) fn file(&self) -> Option<&OpenFile> {
         if let Kind::File(file) = &self.kind { Some(file) } else { None }
     }
@@ -145,7 +166,7 @@ impl Description {
 
 impl Drop for Description {
     fn drop(&mut self) {
-        let mut closed = self.closed.borrow_mut();
+        let mut closed = self.all.closed.borrow_mut();
         closed.push(Closed::Source(self.source()));
 
         match &self.kind {
@@ -160,58 +181,7 @@ impl Drop for Description {
     }
 }
 
-impl Stream {
-    pub(crate) fn readiness(&self) -> u32 {
-        let wanted = events::READABLE | events::WRITABLE | events::URGENT | events::READ_HANG_UP;
-        let mut polled = [PollFd::new(self.copy.as_fd(), PollFlags::from_bits_retain(wanted as i16))];
-
-        // nix drops the events that it has no name for.
-        let _ = poll(&mut polled, PollTimeout::ZERO);
-        // SAFETY: a `PollFd` is a transparent `struct pollfd`.
-        unsafe { *polled.as_ptr().cast::<nix::libc::pollfd>() }.revents as u32
-    }
-}
-
-impl World {
-    pub(crate) fn describe(&mut self, kind: Kind, is_nonblocking: bool) -> Rc<Description> {
-        let id = DescriptionId(self.next_number());
-        Rc::new(Description { id, kind, is_nonblocking: Cell::new(is_nonblocking), closed: Rc::clone(&self.closed) })
-    }
-
-    /// Returns the events that a description has for the caller.
-    pub(crate) fn readiness(&self, call: &Call, description: &Description) -> u32 {
-        let readable_if = |condition: bool| if condition { events::READABLE } else { 0 };
-
-        match &description.kind {
-            Kind::File(_) | Kind::Text(_) | Kind::Random | Kind::Device => events::READABLE | events::WRITABLE,
-            Kind::Stream(stream) => stream.readiness(),
-            Kind::Socket(socket) => self.network.readiness(*socket),
-            Kind::Netlink(answers) => readable_if(!answers.borrow().is_empty()) | events::WRITABLE,
-            Kind::Epoll(epoll) => readable_if(epoll.borrow_mut().has_event(|other| self.readiness(call, other))),
-            Kind::Counter { value, .. } => readable_if(value.get() > 0) | events::WRITABLE,
-            Kind::Timer(timer) => readable_if(self.timers[timer].expirations > 0),
-            Kind::Signals(mask) => readable_if(self.has_pending_signal(call.thread, mask.get())),
-        }
-    }
-
-    /// Clears up after the descriptions that have lost their last descriptor.
-    pub(crate) fn clear_up_closed(&mut self) {
-        self.streams.in_flight.retain(|passed| !passed.is_lost());
-
-        for closed in self.closed.take() {
-            match closed {
-                Closed::Socket(socket) => self.network.close(socket),
-                Closed::Timer(timer) => self.remove_timer(timer),
-                Closed::DiskFile(machine, file) => self.disk(machine).close(file),
-                Closed::Stream => self.streams.is_touched = true,
-                Closed::Source(source) => {
-                    let epolls = self.watchers.remove(&source).unwrap_or_default().epolls;
-                    for (epoll, descriptor) in epolls {
-                        let Some(epoll) = epoll.upgrade() else { continue };
-                        epoll.epoll().map(|list| list.borrow_mut().remove(descriptor, source));
-                    }
-                }
-            }
-        }
-    }
+/// Returns the path of an open file, as the container that has opened it names it.
+pub(crate) fn path_of(file: impl AsFd) -> PathBuf {
+    fs::read_link(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())).unwrap_or_default()
 }

@@ -20,7 +20,7 @@ const HEADER_BYTES: u64 = 66;
 const MEDIUM: Medium = Medium { bucket: 0, delivers_damaged: false, resolution: 1_000 };
 
 /// All links.
-pub(crate) struct Wires {
+pub(super) struct Wires {
     seed: u64,
     pub cut: Links,
     pub conditions: BTreeMap<Link, LinkConditions>,

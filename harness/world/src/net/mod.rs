@@ -19,12 +19,13 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use grudge_linux::net::address::{address_of, party};
+use grudge_linux::net::{Link, LinkConditions, Links};
 use nix::errno::Errno;
 use rustc_hash::FxHashMap;
 
 use crate::time::Agenda;
 pub(crate) use address::Family;
-pub(crate) use link::Wires;
+use link::Wires;
 use options::Options;
 use tcp::{Connection, Listener, Segment};
 pub(crate) use udp::Datagram;
@@ -57,7 +58,7 @@ pub(crate) struct Network {
     connections: FxHashMap<Ends, SocketId>,
     /// The last ephemeral port of each host.
     last_ports: Vec<u16>,
-    pub wires: Wires,
+    wires: Wires,
     agenda: Agenda<Event>,
     /// The packets within hosts.
     local: VecDeque<Packet>,
@@ -195,6 +196,20 @@ impl Network {
         std::mem::take(&mut self.connected)
     }
 
+    pub(crate) fn cut_links(&self) -> &Links {
+        &self.wires.cut
+    }
+
+    /// Cuts exactly these links.
+    pub(crate) fn cut(&mut self, links: Links) {
+        self.wires.cut = links;
+    }
+
+    /// Gives exactly these links packet faults.
+    pub(crate) fn treat(&mut self, links: Vec<(Link, LinkConditions)>) {
+        self.wires.conditions = links.into_iter().collect();
+    }
+
     fn arrive(&mut self, packet: Packet) {
         let Packet { sender, receiver, from, to, payload } = packet;
         let ends = Ends { host: receiver, local: to, peer: from };
@@ -218,10 +233,10 @@ impl Network {
         }
 
         let Some(passage) = self.wires.pass((ends.host, receiver), bytes, self.now) else { return };
-        let copy = passage.is_duplicated.then(|| packet.clone());
-        for packet in copy.into_iter().chain([packet]) {
-            self.agenda.add(passage.arrival, Event::Arrival(Box::new(packet)));
+        if passage.is_duplicated {
+            self.agenda.add(passage.arrival, Event::Arrival(Box::new(packet.clone())));
         }
+        self.agenda.add(passage.arrival, Event::Arrival(Box::new(packet)));
     }
 
     // ---- sockets of either protocol

@@ -6,18 +6,17 @@
 
 use nix::libc;
 
-use super::{Thread, ThreadId};
+use super::{Processes, ThreadId};
 use crate::abi::Sigaction;
 use crate::halt::Halt;
 use crate::tracee::signal_bit;
-use crate::world::World;
 
 /// An action other than the default.
 #[derive(Clone, Copy)]
-pub(crate) struct FaultAction(Sigaction);
+pub(super) struct FaultAction(Sigaction);
 
 impl FaultAction {
-    pub(crate) fn of(action: Sigaction) -> Option<FaultAction> {
+    pub(super) fn of(action: Sigaction) -> Option<FaultAction> {
         (action.handler != libc::SIG_DFL as u64).then_some(FaultAction(action))
     }
 
@@ -31,11 +30,11 @@ impl FaultAction {
     }
 }
 
-impl World {
+impl Processes {
     /// Undoes what the kernel has done about the fault of an instruction that the world has emulated.
     pub(crate) fn restore_fault_action(&mut self, id: ThreadId) -> Result<(), Halt> {
-        let Thread { tracee, process, .. } = *self.thread(id);
-        let process = self.process(process);
+        let tracee = self.thread(id).tracee();
+        let process = self.process_of(id);
         let Some(action) = process.fault_action else { return Ok(()) };
 
         let fault = signal_bit(libc::SIGSEGV);
@@ -44,7 +43,7 @@ impl World {
         }
 
         process.image.set_signal_action(tracee, libc::SIGSEGV, action.0)?;
-        self.thread_mut(id).is_to_be_stopped = false;
+        self.thread_mut(id).take_interruption();
 
         // A handler is reset only if the signal was blocked.
         if action.ignores() { Ok(()) } else { tracee.set_signal_mask(tracee.signal_mask()? | fault) }

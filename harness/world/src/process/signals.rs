@@ -4,13 +4,14 @@
 use nix::libc;
 use syscalls::Sysno;
 
-use super::{Death, ProcessId, Thread, ThreadId, ThreadState};
+use super::{Death, ProcessId, Processes, Thread, ThreadId};
+use crate::abi::{SignalSet, TimerSignal};
 use crate::arch::CallRegisters;
-use crate::descriptor::Kind;
+use crate::calls::Call;
 use crate::halt::Halt;
+use crate::scheduler::{Scheduler, ThreadState};
 use crate::tracee::{Status, signal_bit};
 use crate::wait::{OnSignal, Source, Wait};
-use crate::world::World;
 
 /// The signals that do nothing without a handler.
 const HARMLESS: u64 =
@@ -30,33 +31,106 @@ fn effective(status: &Status, is_init: bool) -> u64 {
     status.signals("SigCgt") | by_default
 }
 
-impl World {
-    /// Sends a signal to a process in the name of the kernel.
-    pub(crate) fn send_signal(&mut self, id: ProcessId, signal: i32) -> Result<(), Halt> {
-        let Some(process) = self.processes.get(&id) else { return Ok(()) };
-        match signal {
-            libc::SIGKILL => return self.end_process(id, Death::Killed),
-            libc::SIGSTOP => self.set_stopped(id, signal),
-            _ => {
-                // SAFETY: the call takes no pointer.
-                unsafe { libc::kill(process.pid.as_raw(), signal) };
-                self.note_signal(id, None, signal);
-            }
+/// What becomes of a thread that is about to get a signal.
+pub(crate) enum Delivery {
+    /// It goes on with the signal.
+    GoesOn,
+    /// Its process has been stopped instead.
+    Stops,
+    /// Its process has to be ended.
+    Ends(Death),
+}
+
+impl Thread {
+    /// Returns the signals that it blocks, in its wait if it waits.
+    fn mask(&self) -> Result<SignalSet, Halt> {
+        match self.tracee().read_optional(self.wait_mask) {
+            Ok(Some(mask)) => Ok(mask),
+            _ => self.tracee().signal_mask(),
         }
-        Ok(())
+    }
+
+    /// Returns true if one of these signals waits for it.
+    pub(crate) fn has_pending_signal(&self, wanted: SignalSet) -> bool {
+        self.may_have_signal && self.tracee().pending_signals().is_ok_and(|pending| pending & wanted != 0)
+    }
+
+    /// Ends the wait of its call for a signal. The kernel decides at the delivery whether the call is made again.
+    pub(crate) fn interrupt(&mut self, call: &Call, wait: Wait) -> Result<(), Halt> {
+        let code = if wait.on_signal == OnSignal::Restart { ERESTARTSYS } else { ERESTARTNOHAND };
+        self.interrupted = Some(self.registers().with_result(-code));
+
+        if wait.mask.is_null() {
+            return call.answer(-i64::from(libc::EINTR));
+        }
+
+        // This call changes the mask until the handler returns, as the waiting one would have, and ends at once.
+        let [_, _, c, d, e, f] = self.registers().arguments();
+        let arguments = [wait.mask.address(), size_of::<SignalSet>() as u64, c, d, e, f];
+        self.tracee().set_registers(&self.registers().with_call(Sysno::rt_sigsuspend, arguments))
+    }
+
+    /// Returns true if a signal has ended the wait of its last call, and is not delivered yet.
+    pub(crate) fn was_interrupted(&self) -> bool {
+        self.interrupted.is_some()
+    }
+}
+
+impl Processes {
+    /// Sends a signal to a process in the name of the kernel.
+    pub(crate) fn send_signal(&mut self, scheduler: &mut Scheduler, id: ProcessId, signal: i32) {
+        assert_ne!(signal, libc::SIGKILL, "all parts of the world take part in the end of a process");
+        if signal == libc::SIGSTOP {
+            return self.set_stopped(scheduler, id, signal);
+        }
+
+        // SAFETY: the call takes no pointer.
+        unsafe { libc::kill(self.process(id).pid.as_raw(), signal) };
+        self.note_signal(scheduler, id, None, signal);
     }
 
     /// Sends a signal to a thread in the name of the kernel.
-    pub(crate) fn send_to_thread(&mut self, id: ThreadId, signal: i32) {
-        let Thread { tracee, process, .. } = *self.thread(id);
-        tracee.signal(self.process(process).pid, signal);
-        self.note_signal(process, Some(id), signal);
+    pub(crate) fn send_to_thread(&mut self, scheduler: &mut Scheduler, id: ThreadId, signal: i32) {
+        let thread = self.thread(id);
+        let process = thread.process();
+
+        thread.tracee().signal(self.process(process).pid, signal);
+        self.note_signal(scheduler, process, Some(id), signal);
+    }
+
+    /// Sends the signal of a timer to a process, or to one thread of it unless that has ended.
+    pub(crate) fn queue_signal(
+        &mut self,
+        scheduler: &mut Scheduler,
+        process: ProcessId,
+        thread: Option<ThreadId>,
+        info: &TimerSignal,
+    ) {
+        let pid = self.process(process).pid.as_raw();
+        let signal = info.signal;
+
+        match thread.map(|thread| self.threads.get(&thread)) {
+            // SAFETY: the description has the size of a `siginfo_t`.
+            None => unsafe { libc::syscall(libc::SYS_rt_sigqueueinfo, pid, signal, info) },
+            // SAFETY: as above.
+            Some(Some(it)) => unsafe {
+                libc::syscall(libc::SYS_rt_tgsigqueueinfo, pid, it.tracee().0.as_raw(), signal, info)
+            },
+            Some(None) => return,
+        };
+        self.note_signal(scheduler, process, thread, signal);
     }
 
     /// Notes that the kernel may have queued a signal for a process, or for one thread of it, and wakes who is to take it.
-    pub(crate) fn note_signal(&mut self, id: ProcessId, only: Option<ThreadId>, signal: i32) {
+    pub(crate) fn note_signal(
+        &mut self,
+        scheduler: &mut Scheduler,
+        id: ProcessId,
+        only: Option<ThreadId>,
+        signal: i32,
+    ) {
         if signal == libc::SIGCONT {
-            self.continue_process(id);
+            self.continue_process(scheduler, id);
         }
 
         let mut threads = self.process(id).threads.clone();
@@ -66,61 +140,50 @@ impl World {
         }
 
         // As on Linux, the first thread is preferred. It runs next, since any other that did would take the signal.
-        if let Some(taker) = threads.into_iter().find(|thread| self.can_take(*thread, signal)) {
-            self.wake(taker);
+        if let Some(taker) = threads.into_iter().find(|thread| self.can_take(scheduler, *thread, signal)) {
+            scheduler.wake(taker);
             if only.is_none() {
-                self.scheduler.prefer(taker);
+                scheduler.prefer(taker);
             }
         }
 
-        let descriptions = self.process(id).descriptors.values();
-        let readers =
-            descriptions.filter(|it| matches!(&it.kind, Kind::Signals(mask) if mask.get() & signal_bit(signal) != 0));
-        for source in readers.map(|reader| reader.source()).chain([Source::Signals(id)]).collect::<Vec<_>>() {
-            self.notify(source);
+        for reader in self.process(id).descriptors.readers_of_signal(signal) {
+            scheduler.notify(reader);
         }
+        scheduler.notify(Source::Signals(id));
     }
 
-    fn can_take(&self, id: ThreadId, signal: i32) -> bool {
-        let can_run = !matches!(self.thread(id).state, ThreadState::Held | ThreadState::Exited);
-        can_run && self.mask_of(id).is_ok_and(|mask| mask & signal_bit(signal) == 0)
+    /// Notes that a new thread may take the signals that wait for the process of its creator.
+    pub(crate) fn share_signals(&mut self, creator: ThreadId, new: ThreadId) {
+        self.thread_mut(new).may_have_signal = self.thread(creator).may_have_signal;
     }
 
-    /// Returns the signals that a thread blocks, in its wait if it waits.
-    fn mask_of(&self, id: ThreadId) -> Result<u64, Halt> {
-        let Thread { tracee, wait_mask, .. } = self.thread(id);
-        match tracee.read_optional(*wait_mask) {
-            Ok(Some(mask)) => Ok(mask),
-            _ => tracee.signal_mask(),
-        }
+    fn can_take(&self, scheduler: &Scheduler, id: ThreadId, signal: i32) -> bool {
+        let can_run = !scheduler.is(id, ThreadState::Held) && !scheduler.is(id, ThreadState::Exited);
+        can_run && self.thread(id).mask().is_ok_and(|mask| mask & signal_bit(signal) == 0)
     }
 
     /// Marks a process as stopped by this signal, or as continued if it is SIGCONT.
-    fn set_stopped(&mut self, id: ProcessId, signal: i32) {
+    fn set_stopped(&mut self, scheduler: &mut Scheduler, id: ProcessId, signal: i32) {
+        let process = self.process_mut(id);
         let is_stopped = signal != libc::SIGCONT;
-        if std::mem::replace(&mut self.process_mut(id).is_stopped, is_stopped) == is_stopped {
+        if std::mem::replace(&mut process.is_stopped, is_stopped) == is_stopped {
             return;
         }
 
-        self.process_mut(id).unreported_signal = Some(signal);
+        process.unreported_signal = Some(signal);
         if let Ok(Some(parent)) = self.parent_of(id) {
-            self.notify(Source::StopsOfChildren(parent));
+            scheduler.notify(Source::StopsOfChildren(parent));
         }
     }
 
-    fn continue_process(&mut self, id: ProcessId) {
-        self.set_stopped(id, libc::SIGCONT);
-        for thread in self.process(id).threads.clone() {
-            if self.thread(thread).state == ThreadState::Stopped {
-                self.make_ready(thread);
+    fn continue_process(&mut self, scheduler: &mut Scheduler, id: ProcessId) {
+        self.set_stopped(scheduler, id, libc::SIGCONT);
+        for thread in &self.process(id).threads {
+            if scheduler.is(*thread, ThreadState::Stopped) {
+                scheduler.make_ready(*thread);
             }
         }
-    }
-
-    /// Returns true if one of these signals waits for a thread.
-    pub(crate) fn has_pending_signal(&self, id: ThreadId, wanted: u64) -> bool {
-        let thread = self.thread(id);
-        thread.may_have_signal && thread.tracee.pending_signals().is_ok_and(|pending| pending & wanted != 0)
     }
 
     /// Returns true if a signal keeps the running thread from this wait.
@@ -131,34 +194,20 @@ impl World {
             return Ok(false);
         }
 
-        let Thread { tracee, process, .. } = *thread;
+        let tracee = thread.tracee();
         let pending = tracee.pending_signals()?;
         thread.may_have_signal = pending != 0;
 
-        let unblocked = if pending == 0 { 0 } else { pending & !self.mask_of(id)? };
-        Ok(unblocked != 0 && unblocked & effective(&tracee.status()?, self.process(process).is_init) != 0)
+        let unblocked = if pending == 0 { 0 } else { pending & !thread.mask()? };
+        Ok(unblocked != 0 && unblocked & effective(&tracee.status()?, self.process_of(id).is_init) != 0)
     }
 
-    /// Ends the wait of the running thread for a signal. The kernel decides at its delivery whether the call is made again.
-    pub(crate) fn interrupt(&mut self, id: ThreadId, wait: Wait) -> Result<(), Halt> {
+    /// Handles a signal that the running thread is about to get.
+    pub(crate) fn deliver(&mut self, scheduler: &mut Scheduler, id: ThreadId, signal: i32) -> Result<Delivery, Halt> {
         let thread = self.thread_mut(id);
-        let code = if wait.on_signal == OnSignal::Restart { ERESTARTSYS } else { ERESTARTNOHAND };
-        thread.interrupted = Some(thread.registers.with_result(-code));
-
-        if wait.mask == 0 {
-            return self.answer(id, -i64::from(libc::EINTR));
-        }
-
-        // This call changes the mask until the handler returns, as the waiting one would have, and ends at once.
-        let mut arguments = thread.registers.arguments();
-        arguments[..2].copy_from_slice(&[wait.mask, size_of::<u64>() as u64]);
-        thread.tracee.set_registers(&thread.registers.with_call(Sysno::rt_sigsuspend, arguments))
-    }
-
-    /// Handles a signal that the running thread is about to get. Returns false if the thread does not go on with it.
-    pub(crate) fn deliver(&mut self, id: ThreadId, signal: i32) -> Result<bool, Halt> {
-        let Thread { tracee, process, .. } = *self.thread(id);
-        if let Some(registers) = self.thread_mut(id).interrupted.take() {
+        let tracee = thread.tracee();
+        let process = thread.process();
+        if let Some(registers) = thread.interrupted.take() {
             tracee.set_registers(&registers)?;
         }
 
@@ -173,21 +222,23 @@ impl World {
             self.process_mut(process).fault_action.take_if(|action| action.is_one_shot());
         }
         if signal_bit(signal) & HARMLESS != 0 {
-            return Ok(true);
+            return Ok(Delivery::GoesOn);
         }
 
         let status = tracee.status()?;
         if signal_bit(signal) & (status.signals("SigCgt") | status.signals("SigIgn")) != 0 {
-            return Ok(true);
+            return Ok(Delivery::GoesOn);
         }
 
-        match self.process(process).is_init {
+        if self.process(process).is_init {
             // The kernel lets a traced init live on even after a fault, which it would make again for ever.
-            true if grudge_linux::container::is_crash_signal(signal) => self.end_process(process, Death::Killed)?,
-            true => return Ok(true),
-            false if signal_bit(signal) & STOPPING != 0 => self.set_stopped(process, signal),
-            false => self.end_process(process, Death::Resumed(tracee, signal))?,
+            let has_crashed = grudge_linux::container::is_crash_signal(signal);
+            return Ok(if has_crashed { Delivery::Ends(Death::Killed) } else { Delivery::GoesOn });
         }
-        Ok(false)
+        if signal_bit(signal) & STOPPING != 0 {
+            self.set_stopped(scheduler, process, signal);
+            return Ok(Delivery::Stops);
+        }
+        Ok(Delivery::Ends(Death::Resumed(tracee, signal)))
     }
 }

@@ -123,7 +123,7 @@ pub(super) fn program() -> Vec<SockFilter> {
         program.extend(rule(&fields, libc::SECCOMP_RET_ALLOW));
     }
 
-    let unseen = [UNSEEN, arch::UNSEEN].concat();
+    let unseen = [UNSEEN, arch::calls::UNSEEN].concat();
     program.push(load(NUMBER));
     for (index, call) in unseen.iter().enumerate() {
         program.push(compare(call.id() as u32, unseen.len() - index, 0));

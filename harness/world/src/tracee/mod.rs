@@ -19,7 +19,6 @@ use nix::unistd::Pid;
 
 use crate::abi::{PeekSignals, SignalInfo};
 use crate::halt::Halt;
-pub(crate) use memory::Buffer;
 pub(crate) use processor::Processor;
 pub(crate) use program::{Image, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};

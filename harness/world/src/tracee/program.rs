@@ -14,7 +14,7 @@ use syscalls::Sysno;
 
 use super::vdso::{self, Vdso};
 use super::{Stop, Tracee, filter};
-use crate::abi::{AuxiliaryEntry, Sigaction, SockFprog};
+use crate::abi::{AuxiliaryEntry, Pointer, Sigaction, SockFprog};
 use crate::arch::{self, CALL, CallRegisters, Registers};
 use crate::halt::Halt;
 
@@ -81,6 +81,8 @@ impl Image {
         is_first: bool,
         traps_cpuid: bool,
     ) -> Result<Image, Halt> {
+        const WRITE_STACK: &str = "write a program's stack";
+
         let injector = Injector::begin(tracee)?;
         let stack = injector.registers.stack();
         let (start, mut auxiliary) = auxiliary_vector(tracee, stack).map_err(Halt::at("read a program's stack"))?;
@@ -103,24 +105,21 @@ impl Image {
         }
         injector.end()?;
 
-        let mut write = || {
-            for AuxiliaryEntry { key, value } in &mut auxiliary {
-                match *key {
-                    libc::AT_SYSINFO_EHDR => *value = pages + vdso::OBJECT as u64,
-                    libc::AT_RANDOM => tracee.write(*value, &random)?,
-                    _ => {}
-                }
+        for AuxiliaryEntry { key, value } in &mut auxiliary {
+            match *key {
+                libc::AT_SYSINFO_EHDR => *value = pages + vdso::OBJECT as u64,
+                libc::AT_RANDOM => tracee.write(Pointer::new(*value), &random).map_err(Halt::at(WRITE_STACK))?,
+                _ => {}
             }
-            tracee.write_array(start, &auxiliary)
-        };
-        write().map_err(Halt::at("write a program's stack"))?;
+        }
+        tracee.write_array(Pointer::new(start), &auxiliary).map_err(Halt::at(WRITE_STACK))?;
         Ok(Image { vdso, auxiliary, spare: pages + vdso::SPARE as u64 })
     }
 
     /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
     pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: Sigaction) -> Result<(), Halt> {
         let registers = tracee.registers()?;
-        tracee.write(self.spare, &action).map_err(Halt::at("write the action for a signal"))?;
+        tracee.write(Pointer::new(self.spare), &action).map_err(Halt::at("write the action for a signal"))?;
 
         // The program's own code may lie in shared memory that even a tracer cannot write.
         tracee.set_registers(&registers.at_instruction(self.spare + size_of_val(&action) as u64))?;
@@ -133,13 +132,13 @@ impl Image {
 
 /// Finds the auxiliary vector behind the arguments and the environment. Returns its address and its entries.
 fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<AuxiliaryEntry>), Errno> {
-    let arguments: u64 = tracee.read(stack)?;
+    let arguments: u64 = tracee.read(Pointer::new(stack))?;
     let mut start = stack + 8 * (arguments + 2);
 
     // The vector and its texts follow, so so many words can always be read.
     const BATCH: usize = 16;
     loop {
-        let variables: [u64; BATCH] = tracee.read(start)?;
+        let variables: [u64; BATCH] = tracee.read(Pointer::new(start))?;
         let end = variables.iter().position(|variable| *variable == 0);
         start += 8 * end.map_or(BATCH, |end| end + 1) as u64;
         if end.is_some() {
@@ -149,7 +148,7 @@ fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<AuxiliaryEnt
 
     let mut entries: Vec<AuxiliaryEntry> = Vec::new();
     while entries.last().is_none_or(|entry| entry.key != libc::AT_NULL) {
-        entries.push(tracee.read(start + 16 * entries.len() as u64)?);
+        entries.push(tracee.read(Pointer::new(start + size_of_val(entries.as_slice()) as u64))?);
     }
     Ok((start, entries))
 }
@@ -197,9 +196,9 @@ impl Injector {
     /// Installs the filter, which is first written to that address.
     fn install_filter(&self, room: u64) -> Result<(), Halt> {
         let program = filter::program();
-        let instructions = room + size_of::<SockFprog>() as u64;
+        let instructions = Pointer::new(room + size_of::<SockFprog>() as u64);
         let header = SockFprog { length: program.len() as u16, instructions, ..SockFprog::default() };
-        self.tracee.write(room, &header).map_err(Halt::at("write a filter"))?;
+        self.tracee.write(Pointer::new(room), &header).map_err(Halt::at("write a filter"))?;
         self.tracee.write_array(instructions, &program).map_err(Halt::at("write a filter"))?;
 
         // Without the flag, the kernel may slow down all programs against speculative attacks.

@@ -69,17 +69,18 @@ impl Drop for Ticker {
 }
 
 /// A way in which a thread fails to stop.
+#[derive(Clone, Copy)]
 pub(crate) enum Stuck {
-    /// It computes for long, which may be a spin.
-    Perhaps,
     /// It has computed beyond its limit.
     Computing,
     Sleeping,
 }
 
 /// Watches one wait for one thread.
-#[derive(Default)]
 pub(crate) struct Watchdog {
+    tracee: Tracee,
+    /// The CPU time that it may use.
+    limit: Duration,
     /// Its CPU time at the first look.
     first: Option<Duration>,
     last: Option<Duration>,
@@ -89,28 +90,46 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Looks at the thread at a tick. It may use so much CPU time.
-    pub(crate) fn look(&mut self, tracee: Tracee, limit: Duration) -> Option<Stuck> {
+    pub(crate) fn new(tracee: Tracee, limit: Duration) -> Watchdog {
+        Watchdog { tracee, limit, first: None, last: None, sleeping_ticks: 0, suspected: Duration::ZERO }
+    }
+
+    /// Looks at the thread at a tick. Returns true if it is suspected of spinning.
+    pub(crate) fn look(&mut self) -> Result<bool, Stuck> {
+        let Some(Usage { used, is_sleeping }) = Usage::of(self.tracee) else { return Ok(false) };
+
+        let is_asleep = is_sleeping && self.last.replace(used) == Some(used);
+        self.sleeping_ticks = if is_asleep { self.sleeping_ticks + 1 } else { 0 };
+        if self.sleeping_ticks > MAX_SLEEPING_TICKS {
+            return Err(Stuck::Sleeping);
+        }
+
+        let computed = used - *self.first.get_or_insert(used);
+        if computed > self.limit {
+            return Err(Stuck::Computing);
+        }
+        if computed < FIRST_SUSPICION.max(2 * self.suspected) {
+            return Ok(false);
+        }
+
+        self.suspected = computed;
+        Ok(true)
+    }
+}
+
+/// What a thread does with the real processor.
+struct Usage {
+    used: Duration,
+    is_sleeping: bool,
+}
+
+impl Usage {
+    fn of(tracee: Tracee) -> Option<Usage> {
         let stat = tracee.proc_file(&format!("task/{}/stat", tracee.0)).ok()?;
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
 
         // proc_pid_stat(5) counts in hundredths of a second.
         let used: u64 = fields.get(11..13)?.iter().flat_map(|field| field.parse::<u64>()).sum();
-        let used = Duration::from_millis(10 * used);
-
-        let is_asleep = fields[0] == "S" && self.last.replace(used) == Some(used);
-        self.sleeping_ticks = if is_asleep { self.sleeping_ticks + 1 } else { 0 };
-        if self.sleeping_ticks > MAX_SLEEPING_TICKS {
-            return Some(Stuck::Sleeping);
-        }
-
-        match used - *self.first.get_or_insert(used) {
-            computed if computed > limit => Some(Stuck::Computing),
-            computed if computed >= FIRST_SUSPICION.max(2 * self.suspected) => {
-                self.suspected = computed;
-                Some(Stuck::Perhaps)
-            }
-            _ => None,
-        }
+        Some(Usage { used: Duration::from_millis(10 * used), is_sleeping: fields[0] == "S" })
     }
 }

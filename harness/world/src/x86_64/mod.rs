@@ -3,6 +3,7 @@
 //!
 //! The rest of the crate knows this folder as `arch`.
 
+pub(crate) mod calls;
 mod counter;
 mod instructions;
 mod layouts;
@@ -11,8 +12,6 @@ pub(crate) mod quick_poll;
 mod registers;
 pub(crate) mod spin;
 pub(crate) mod vdso;
-
-use syscalls::Sysno;
 
 pub(crate) use counter::{DeniedCounter, deny_counter};
 pub use instructions::can_trap_cpuid;
@@ -30,9 +29,3 @@ pub(crate) const CALL: usize = 0x05_0f;
 
 /// `AUDIT_ARCH_X86_64` of linux/audit.h.
 pub(crate) const ARCHITECTURE: u32 = 0xc000_003e;
-
-/// The calls of this architecture alone that the filter lets pass, for the same reasons as the common ones.
-pub(crate) const UNSEEN: &[Sysno] = {
-    use Sysno::*;
-    &[getpgrp, arch_prctl, access, chmod, chown, lchown, pipe]
-};

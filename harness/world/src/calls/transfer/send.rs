@@ -5,18 +5,19 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 
 use nix::errno::Errno;
-use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 use nix::sys::socket::{ControlMessage, MsgFlags, UnixCredentials, getsockopt, sendmsg, sockopt};
 use nix::unistd::{Whence, lseek, write};
-use syscalls::Sysno;
 
-use super::{PIECE_BYTES, Transfer, passed_descriptors};
-use crate::calls::sockets::read_address;
+use super::{Bytes, PIECE_BYTES, Transfer, await_ready, blocks, passed_descriptors};
+use crate::abi::{Buffer, Fd, Pointer};
+use crate::calls::files::{self, FileWrite};
+use crate::calls::sockets::address_for;
 use crate::calls::{Call, CallError, CallResult, Outcome};
-use crate::descriptor::{Description, Kind, PassedSocket, Stream, events};
+use crate::descriptor::{Description, Kind, OpenFile, PassedSocket, Stream, events};
 use crate::net::{Network, Protocol, SocketId, interfaces};
-use crate::tracee::Buffer;
+use crate::process::Processes;
+use crate::record::Recorder;
 use crate::world::World;
 
 /// The bytes that a pipe or Unix socket takes at once if it is ready (`PIPE_BUF`).
@@ -25,163 +26,222 @@ const ATOMIC_BYTES: usize = 4_096;
 /// The bytes of a write to a file, pipe or Unix socket that are added to the digest.
 const HASHED_BYTES: usize = 4_096;
 
-impl World {
-    pub(in crate::calls) fn send(&mut self, call: &Call) -> CallResult {
-        let description = self.description(call, call.int(0))?;
-        let transfer = Transfer::of(call)?;
+/// A call that writes to a description.
+struct Writing<'a> {
+    call: &'a mut Call,
+    description: &'a Description,
+    transfer: Transfer,
+}
 
-        let is_kernels = matches!(description.kind, Kind::File(_) | Kind::Stream(_));
-        if is_kernels && !self.is_harness(call.machine) && !self.state(call).has_waited {
-            let beginning = call.tracee.gather(&transfer.buffers, transfer.length().min(HASHED_BYTES));
-            self.recorder.note_bytes(&beginning.unwrap_or_default());
+pub(in crate::calls) fn send(world: &mut World, call: &mut Call, descriptor: Fd, bytes: Bytes) -> CallResult {
+    let description = world.description(call, descriptor)?;
+    let transfer = Transfer::read(call, bytes)?;
+
+    let is_kernels = matches!(description.kind, Kind::File(_) | Kind::Stream(_));
+    if is_kernels && !call.is_of_harness && !call.has_waited() {
+        let beginning = call.tracee.gather(&transfer.buffers, transfer.length().min(HASHED_BYTES));
+        world.recorder.note_bytes(&beginning.unwrap_or_default());
+    }
+    Writing { call, description: &description, transfer }.evaluate(world)
+}
+
+/// Handles sendfile(2). To a socket or a stream it moves one piece, which is all that the call promises.
+pub(in crate::calls) fn send_file(
+    world: &mut World,
+    call: &mut Call,
+    target: Fd,
+    origin: Fd,
+    offset_place: Pointer<i64>,
+    most: u64,
+) -> CallResult {
+    let target = world.description(call, target)?;
+    let origin = world.description(call, origin)?;
+    let Some(file) = origin.file() else {
+        return Err(CallError::Refused("a `sendfile` from this kind of descriptor".to_owned()));
+    };
+    files::check_read(&mut world.storage, file)?;
+    let given = call.tracee.read_optional(offset_place)?;
+
+    let room = match &target.kind {
+        Kind::Socket(socket) if world.network.protocol(*socket) == Protocol::Tcp => {
+            world.network.room_to_write(*socket)
         }
+        Kind::Stream(_) => Ok(PIECE_BYTES),
+        Kind::File(target) => {
+            let write = FileWrite { offset: None, length: file.bytes_from(given)?.min(most), flags: 0 };
+            return files::write(&mut world.storage, call, target, write);
+        }
+        _ => return Err(CallError::Refused("a `sendfile` to this kind of descriptor".to_owned())),
+    };
+
+    let offset = file.offset_or_position(given)?;
+    let mut writing = Writing { call, description: &target, transfer: Transfer::default() };
+    let written = match room.and_then(|room| writing.copy_piece(world, file, offset, room.min(most as usize))) {
+        Ok(written) => written,
+        Err(error) => return writing.wait_or_fail(world, error),
+    };
+
+    match given {
+        Some(_) => call.tracee.write(offset_place, &(offset + written as i64))?,
+        None => drop(lseek(&file.copy, written as i64, Whence::SeekCur)?),
+    }
+    Ok(Outcome::count(written))
+}
+
+impl Writing<'_> {
+    fn evaluate(&mut self, world: &mut World) -> CallResult {
+        let description = self.description;
+        let transfer = &self.transfer;
 
         match &description.kind {
-            Kind::File(file) => self.write_file(call, file, transfer.offset, transfer.length() as u64),
+            Kind::File(file) => {
+                let length = transfer.length() as u64;
+                let write = FileWrite { offset: transfer.offset, length, flags: transfer.file_flags };
+                files::write(&mut world.storage, self.call, file, write)
+            }
             Kind::Text(_) | Kind::Random | Kind::Device | Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_) => {
                 Ok(Outcome::Pass)
             }
-            Kind::Stream(stream) => self.write_stream(call, &transfer, &description, stream),
+            Kind::Stream(stream) => self.write_stream(world, stream),
             _ if transfer.offset.is_some() => Err(Errno::ESPIPE.into()),
 
             Kind::Socket(_) if transfer.has(libc::MSG_OOB) => {
-                Err(self.unsupported(call, "urgent data of TCP (`MSG_OOB`)"))
+                Err(CallError::unsupported("urgent data of TCP (`MSG_OOB`)"))
             }
             Kind::Socket(_) if transfer.has(libc::MSG_FASTOPEN) => Err(Errno::EOPNOTSUPP.into()),
-            Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
-                self.write_connection(call, &transfer, &description, *socket)
-            }
-            Kind::Socket(socket) => self.write_datagram(call, &transfer, *socket),
+            Kind::Socket(socket) => match world.network.protocol(*socket) {
+                Protocol::Tcp => self.write_connection(world, *socket),
+                Protocol::Udp => self.write_datagram(&mut world.network, &mut world.recorder, *socket),
+            },
 
             Kind::Netlink(answers) => {
-                let request: Vec<u8> = call.tracee.gather(&transfer.buffers, transfer.length().min(ATOMIC_BYTES))?;
-                answers.borrow_mut().extend(interfaces::answer(&self.interfaces(call), &request));
-                self.notify(description.source());
-                transfer.moved(call, transfer.length())
+                let request: Vec<u8> =
+                    self.call.tracee.gather(&transfer.buffers, transfer.length().min(ATOMIC_BYTES))?;
+                answers
+                    .borrow_mut()
+                    .extend(interfaces::answer(&world.machines.interfaces(self.call.machine), &request));
+                world.scheduler.notify(description.source());
+                transfer.moved(self.call, transfer.length())
             }
 
             Kind::Counter { .. } if transfer.length() < size_of::<u64>() => Err(Errno::EINVAL.into()),
             Kind::Counter { value, .. } => {
-                let added: Vec<u64> = call.tracee.gather(&transfer.buffers, 1)?;
+                let added: Vec<u64> = self.call.tracee.gather(&transfer.buffers, 1)?;
                 value.set(value.get().checked_add(added[0]).filter(|sum| *sum < u64::MAX).ok_or(Errno::EAGAIN)?);
-                self.notify(description.source());
+                world.scheduler.notify(description.source());
                 Ok(Outcome::count(size_of::<u64>()))
             }
         }
     }
 
-    /// Lets a write fail, with SIGPIPE if nobody reads. Bytes that it has written before count instead.
-    fn fail_write(&mut self, call: &Call, flags: i32, error: Errno) -> CallResult {
-        match self.state(call).progress {
-            0 if error == Errno::EPIPE && flags & libc::MSG_NOSIGNAL == 0 => {
-                self.send_to_thread(call.thread, libc::SIGPIPE)
-            }
-            0 => {}
-            written => return Ok(Outcome::count(written)),
+    fn wait(&mut self, network: &Network) -> CallResult {
+        Ok(await_ready(network, self.call, self.description, self.transfer.flags, events::WRITABLE))
+    }
+
+    /// Waits after `EAGAIN`, and otherwise fails, with SIGPIPE if nobody reads. Bytes that were written count instead.
+    fn wait_or_fail(&mut self, world: &mut World, error: Errno) -> CallResult {
+        if error == Errno::EAGAIN {
+            return self.wait(&world.network);
+        }
+        if self.call.state.progress > 0 {
+            return Ok(Outcome::count(self.call.state.progress));
+        }
+
+        if error == Errno::EPIPE && !self.transfer.has(libc::MSG_NOSIGNAL) {
+            world.processes.send_to_thread(&mut world.scheduler, self.call.thread, libc::SIGPIPE);
         }
         Err(error.into())
     }
 
-    fn note_sent(&mut self, call: &Call, bytes: &[u8]) {
-        if !self.is_harness(call.machine) {
-            self.recorder.note_bytes(bytes);
+    fn note_sent(&self, recorder: &mut Recorder, bytes: &[u8]) {
+        if !self.call.is_of_harness {
+            recorder.note_bytes(bytes);
         }
     }
 
-    fn write_connection(
-        &mut self,
-        call: &Call,
-        transfer: &Transfer,
-        description: &Description,
-        socket: SocketId,
-    ) -> CallResult {
+    /// Returns at most so many of the bytes that have not been written yet.
+    fn next_piece(&self, most: usize) -> Result<Vec<u8>, Errno> {
+        let progress = self.call.state.progress;
+        let count = most.min(self.transfer.length() - progress);
+        self.call.tracee.gather(&Buffer::after(&self.transfer.buffers, progress), count)
+    }
+
+    fn write_connection(&mut self, world: &mut World, socket: SocketId) -> CallResult {
         loop {
-            let room = match self.network.room_to_write(socket) {
+            let room = match world.network.room_to_write(socket) {
                 Ok(room) => room,
-                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::WRITABLE),
-                Err(error) => return self.fail_write(call, transfer.flags, error),
+                Err(error) => return self.wait_or_fail(world, error),
             };
 
-            let progress = self.state(call).progress;
-            let count = room.min(transfer.length() - progress);
-            let bytes: Vec<u8> = call.tracee.gather(&Buffer::after(&transfer.buffers, progress), count)?;
-            self.note_sent(call, &bytes);
-            self.network.write(socket, &bytes);
+            let bytes = self.next_piece(room)?;
+            self.note_sent(&mut world.recorder, &bytes);
+            world.network.write(socket, &bytes);
 
-            if progress + count == transfer.length() {
-                return transfer.moved(call, transfer.length());
+            self.call.state.progress += bytes.len();
+            if self.call.state.progress == self.transfer.length() {
+                return self.transfer.moved(self.call, self.transfer.length());
             }
-            self.state(call).progress += count;
         }
     }
 
-    fn write_datagram(&mut self, call: &Call, transfer: &Transfer, socket: SocketId) -> CallResult {
+    fn write_datagram(&self, network: &mut Network, recorder: &mut Recorder, socket: SocketId) -> CallResult {
+        let Writing { call, transfer, .. } = self;
         Network::check_datagram(transfer.length())?;
-        let to = match transfer.peer {
-            0 => None,
-            _ if transfer.peer_length as u32 == 0 => None,
-            peer => self.network.family(socket).decode(&read_address(call, peer, transfer.peer_length)?)?,
-        };
+
+        let has_receiver = !transfer.receiver.start.is_null() && transfer.receiver.length > 0;
+        let to = if has_receiver { address_for(network, call, socket, transfer.receiver)? } else { None };
 
         let bytes: Vec<u8> = call.tracee.gather(&transfer.buffers, transfer.length())?;
-        self.note_sent(call, &bytes);
-        self.network.send_datagram(socket, to, bytes)?;
+        self.note_sent(recorder, &bytes);
+        network.send_datagram(socket, to, bytes)?;
         transfer.moved(call, transfer.length())
     }
 
-    fn write_stream(
-        &mut self,
-        call: &Call,
-        transfer: &Transfer,
-        description: &Description,
-        stream: &Stream,
-    ) -> CallResult {
-        self.streams.is_touched = true;
-        if self.state(call).progress > 0 {
-            return self.write_rest(call, transfer, description, stream);
+    fn write_stream(&mut self, world: &mut World, stream: &Stream) -> CallResult {
+        world.streams.touch();
+        if self.call.state.progress > 0 {
+            return self.write_rest(world, stream);
         }
 
         // A stream ceases to be ready well before it is full, so a write must be tried before it waits.
-        let is_filling = || stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0;
-        let wait = |world: &mut World| world.await_ready(call, description, transfer.flags, events::WRITABLE);
-        if self.state(call).is_executed {
-            return if is_filling() { wait(self) } else { Ok(Outcome::Repeat) };
+        if self.call.is_executed() {
+            return if is_filling(stream) { self.wait(&world.network) } else { Ok(Outcome::Repeat) };
         }
 
-        let may_be_cut = transfer.length() > ATOMIC_BYTES && transfer.peer == 0;
-        let may_wait = World::blocks(description, transfer.flags) && (may_be_cut || is_filling());
-        if !may_wait && transfer.control.length == 0 {
+        let may_be_cut = self.transfer.length() > ATOMIC_BYTES && self.transfer.receiver.start.is_null();
+        let may_wait = blocks(self.description, self.transfer.flags) && (may_be_cut || is_filling(stream));
+        if !may_wait && self.transfer.control.length == 0 {
             return Ok(Outcome::Pass);
         }
 
         // The caller writes the beginning itself, since a message carries its credentials.
-        let passed = self.sockets_to_pass(call, transfer)?;
-        let result =
-            if may_wait { stream.without_waiting(|| self.execute_call(call)) } else { self.execute_call(call) };
+        let passed = self.sockets_to_pass(world)?;
+        let result = if may_wait { stream.without_waiting(|| self.call.execute()) } else { self.call.execute() };
         let written = match result {
-            Err(CallError::Errno(Errno::EAGAIN)) => return wait(self),
+            Err(CallError::Errno(Errno::EAGAIN)) => return self.wait(&world.network),
             result => result? as usize,
         };
-        self.streams.in_flight.extend(passed);
+        world.streams.note_departure(passed);
 
-        if !may_wait || written == transfer.length() || call.number == Sysno::sendmmsg {
+        let counts_messages = !self.transfer.result.is_null();
+        if !may_wait || written == self.transfer.length() || counts_messages {
             return Ok(Outcome::count(written));
         }
-        self.state(call).progress = written;
-        self.write_rest(call, transfer, description, stream)
+        self.call.state.progress = written;
+        self.write_rest(world, stream)
     }
 
-    /// Returns the sockets of the world that a message passes.
-    fn sockets_to_pass(&mut self, call: &Call, transfer: &Transfer) -> Result<Vec<PassedSocket>, CallError> {
+    /// Returns the sockets of the world that the message passes.
+    fn sockets_to_pass(&self, world: &mut World) -> Result<Vec<PassedSocket>, CallError> {
         let mut sockets = Vec::new();
-        for descriptor in passed_descriptors(call, transfer.control)? {
-            let description = self.description(call, descriptor)?;
+        for descriptor in passed_descriptors(self.call, self.transfer.control)? {
+            let description = world.description(self.call, descriptor)?;
             match description.kind {
                 Kind::Socket(_) | Kind::Netlink(_) => {
-                    sockets.push(PassedSocket::new(description, &self.copy_descriptor(call, descriptor)?)?)
+                    sockets.push(PassedSocket::new(description, &self.call.descriptors.copy(descriptor)?)?)
                 }
                 Kind::Epoll(_) | Kind::Counter { .. } | Kind::Timer(_) | Kind::Signals(_) => {
-                    return Err(self.unsupported(call, "a Unix socket to pass an epoll, eventfd, timerfd or signalfd"));
+                    return Err(CallError::unsupported("a Unix socket to pass an epoll, eventfd, timerfd or signalfd"));
                 }
                 _ => {}
             }
@@ -190,115 +250,62 @@ impl World {
     }
 
     /// Writes in the place of a caller that would wait in the kernel until all its bytes are taken.
-    fn write_rest(
-        &mut self,
-        call: &Call,
-        transfer: &Transfer,
-        description: &Description,
-        stream: &Stream,
-    ) -> CallResult {
-        loop {
-            let progress = self.state(call).progress;
-            if progress == transfer.length() {
-                return transfer.moved(call, progress);
-            }
-
-            let count = PIECE_BYTES.min(transfer.length() - progress);
-            let bytes: Vec<u8> = call.tracee.gather(&Buffer::after(&transfer.buffers, progress), count)?;
-            match self.write_for(call, stream, &bytes) {
-                Ok(written) => self.state(call).progress += written,
-                Err(Errno::EAGAIN) => return self.await_ready(call, description, transfer.flags, events::WRITABLE),
-                Err(error) => return self.fail_write(call, transfer.flags, error),
+    fn write_rest(&mut self, world: &mut World, stream: &Stream) -> CallResult {
+        while self.call.state.progress < self.transfer.length() {
+            match write_for(&world.processes, self.call, stream, &self.next_piece(PIECE_BYTES)?) {
+                Ok(written) => self.call.state.progress += written,
+                Err(error) => return self.wait_or_fail(world, error),
             }
         }
+        self.transfer.moved(self.call, self.transfer.length())
     }
 
-    /// Handles sendfile(2). To a socket or a stream it moves one piece, which is all that the call promises.
-    pub(in crate::calls) fn sendfile(&mut self, call: &Call) -> CallResult {
-        let [_, _, offset_address, count, ..] = call.arguments;
-        let target = self.description(call, call.int(0))?;
-        let origin = self.description(call, call.int(1))?;
-        let Some(file) = origin.file() else {
-            return Err(self.refuse(call, "a `sendfile` from this kind of descriptor".to_owned(), Errno::EINVAL));
-        };
-        self.read_file(file)?;
-        let given: Option<i64> = call.tracee.read_optional(offset_address)?;
+    /// Writes at most so many bytes from an offset of a file, and returns their number.
+    fn copy_piece(&self, world: &mut World, file: &OpenFile, offset: i64, most: usize) -> Result<usize, Errno> {
+        let mut bytes = vec![0; most];
+        let read = file.copy.read_at(&mut bytes, offset.cast_unsigned()).map_err(|_| Errno::EIO)?;
+        let bytes = &bytes[..read];
 
-        let room = match &target.kind {
-            Kind::Socket(socket) if self.network.protocol(*socket) == Protocol::Tcp => {
-                self.network.room_to_write(*socket)
-            }
-            Kind::Stream(_) => Ok(PIECE_BYTES),
-            Kind::File(target) => return self.write_file(call, target, None, file.bytes_from(given)?.min(count)),
-            _ => return Err(self.refuse(call, "a `sendfile` to this kind of descriptor".to_owned(), Errno::EINVAL)),
-        };
-
-        let offset = given.map_or_else(|| lseek(&file.copy, 0, Whence::SeekCur), Ok)?;
-        let written = room.and_then(|room| {
-            let mut bytes = vec![0; room.min(count as usize)];
-            let read = file.copy.read_at(&mut bytes, offset.cast_unsigned()).map_err(|_| Errno::EIO)?;
-            self.write_piece(call, &target, &bytes[..read])
-        });
-
-        let written = match written {
-            Ok(written) => written,
-            Err(Errno::EAGAIN) => return self.await_ready(call, &target, 0, events::WRITABLE),
-            Err(error) => return self.fail_write(call, 0, error),
-        };
-
-        match given {
-            Some(_) => call.tracee.write(offset_address, &(offset + written as i64))?,
-            None => drop(lseek(&file.copy, written as i64, Whence::SeekCur)?),
-        }
-        Ok(Outcome::count(written))
-    }
-
-    fn write_piece(&mut self, call: &Call, target: &Description, bytes: &[u8]) -> Result<usize, Errno> {
-        match &target.kind {
+        match &self.description.kind {
             Kind::Socket(socket) => {
-                self.note_sent(call, bytes);
-                self.network.write(*socket, bytes);
+                self.note_sent(&mut world.recorder, bytes);
+                world.network.write(*socket, bytes);
                 Ok(bytes.len())
             }
             Kind::Stream(stream) => {
-                self.streams.is_touched = true;
-                self.write_for(call, stream, bytes)
+                world.streams.touch();
+                write_for(&world.processes, self.call, stream, bytes)
             }
-            _ => Err(Errno::EINVAL),
+            _ => unreachable!("nothing else has room for a piece"),
         }
-    }
-
-    /// Writes what a stream takes now, in the caller's name. Rust's runtime ignores the SIGPIPE.
-    fn write_for(&self, call: &Call, stream: &Stream, bytes: &[u8]) -> Result<usize, Errno> {
-        let is_socket = getsockopt(&stream.copy, sockopt::SockType).is_ok();
-        if is_socket && let Some(credentials) = self.credentials(call) {
-            let control = [ControlMessage::ScmCredentials(&credentials)];
-            let sent =
-                sendmsg::<()>(stream.copy.as_raw_fd(), &[IoSlice::new(bytes)], &control, MsgFlags::MSG_DONTWAIT, None);
-
-            // A world without namespaces of its own may not speak for another process (unix(7), `SCM_CREDENTIALS`).
-            if sent != Err(Errno::EPERM) {
-                return sent;
-            }
-        }
-        stream.without_waiting(|| write(&stream.copy, bytes))
-    }
-
-    fn credentials(&self, call: &Call) -> Option<UnixCredentials> {
-        let status = call.tracee.status().ok()?;
-        let real = |name| Some(status.ids(name).first()?.cast_unsigned());
-        Some(libc::ucred { pid: self.process(call.process).pid.as_raw(), uid: real("Uid")?, gid: real("Gid")? }.into())
     }
 }
 
-impl Stream {
-    /// Does some work in which no call on the stream waits. No program runs meanwhile, so none sees the flag for that.
-    fn without_waiting<T, E: From<Errno>>(&self, work: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
-        let flags = OFlag::from_bits_retain(fcntl(&self.copy, FcntlArg::F_GETFL)?);
-        fcntl(&self.copy, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
+fn is_filling(stream: &Stream) -> bool {
+    stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0
+}
 
-        let result = work();
-        fcntl(&self.copy, FcntlArg::F_SETFL(flags))?;
-        result
+/// Writes what a stream takes now, in the caller's name. Rust's runtime ignores the SIGPIPE.
+fn write_for(processes: &Processes, call: &Call, stream: &Stream, bytes: &[u8]) -> Result<usize, Errno> {
+    let is_socket = getsockopt(&stream.copy, sockopt::SockType).is_ok();
+    if is_socket && let Some(credentials) = credentials(processes, call) {
+        let control = [ControlMessage::ScmCredentials(&credentials)];
+        let sent =
+            sendmsg::<()>(stream.copy.as_raw_fd(), &[IoSlice::new(bytes)], &control, MsgFlags::MSG_DONTWAIT, None);
+
+        // A world without namespaces of its own may not speak for another process (unix(7), `SCM_CREDENTIALS`).
+        if sent != Err(Errno::EPERM) {
+            return sent;
+        }
     }
+    stream.without_waiting(|| write(&stream.copy, bytes))
+}
+
+fn credentials(processes: &Processes, call: &Call) -> Option<UnixCredentials> {
+    let status = call.tracee.status().ok()?;
+
+    // The first of each list is the real id.
+    let uid = status.ids("Uid").first()?.cast_unsigned();
+    let gid = status.ids("Gid").first()?.cast_unsigned();
+    Some(libc::ucred { pid: processes.process(call.process).pid().as_raw(), uid, gid }.into())
 }

@@ -264,8 +264,10 @@ impl Network {
     fn send_more(&mut self, id: SocketId) {
         loop {
             let Connection { state, output, .. } = self.connection(id);
-            let may_send = *state == State::Open && output.retries == 0;
-            let Some(segment) = output.segment_at(output.sent).filter(|_| may_send) else { break };
+            if *state != State::Open || output.retries > 0 {
+                break;
+            }
+            let Some(segment) = output.segment_at(output.sent) else { break };
 
             output.sent = segment.end();
             self.emit(id, segment);

@@ -23,7 +23,7 @@ const MAX_RECENT: usize = 14_000;
 #[derive(Default)]
 pub(crate) struct Inode {
     /// The number that it has got when a program first asked for it.
-    pub number: Cell<Option<u64>>,
+    pub(super) number: Cell<Option<u64>>,
     /// The time of its last change by the clock of the machine that made it; none if it was not changed in this run.
     pub modified: Cell<Option<Duration>>,
 }
@@ -65,7 +65,7 @@ impl Unnamed {
 
 impl Inodes {
     /// Counts all files in the run's folder as written at the beginning of the world.
-    pub(crate) fn new(folder: &Path, epoch: Duration) -> Result<Inodes, Halt> {
+    pub(super) fn new(folder: &Path, epoch: Duration) -> Result<Inodes, Halt> {
         let lasting_device = folder.metadata().map_err(Halt::at("read the run's folder"))?.dev();
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let unnamed = Unnamed::new().map_err(Halt::at("make a pipe and a socket"))?;
@@ -88,11 +88,12 @@ impl Inodes {
     }
 
     fn key(&self, container: NamespaceId, device: u64, inode: u64) -> Key {
-        Key { container: Some(container).filter(|_| device != self.lasting_device), device, inode }
+        let container = if device == self.lasting_device { None } else { Some(container) };
+        Key { container, device, inode }
     }
 
     /// Returns the record of a file that a process of this container has.
-    pub(crate) fn of(&mut self, container: NamespaceId, stat: &libc::stat) -> Rc<Inode> {
+    pub(super) fn of(&mut self, container: NamespaceId, stat: &libc::stat) -> Rc<Inode> {
         if self.unnamed.devices.contains(&stat.st_dev) {
             return self.of_unnamed(stat.st_ino);
         }
@@ -102,7 +103,7 @@ impl Inodes {
     }
 
     /// Returns the record of the pipe or socket to which the kernel has given this number.
-    pub(crate) fn of_unnamed(&mut self, inode: u64) -> Rc<Inode> {
+    pub(super) fn of_unnamed(&mut self, inode: u64) -> Rc<Inode> {
         let Unnamed { recent, older, .. } = &mut self.unnamed;
         if recent.len() == MAX_RECENT {
             *older = std::mem::take(recent);
@@ -110,16 +111,16 @@ impl Inodes {
         Rc::clone(recent.entry(inode).or_insert_with(|| older.remove(&inode).unwrap_or_default()))
     }
 
-    pub(crate) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {
+    pub(super) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {
         Rc::clone(self.known.entry(self.key(container, device, inode)).or_default())
     }
 
     /// Forgets a file that has lost its last name, or the one whose number a new file has got.
-    pub(crate) fn forget(&mut self, container: NamespaceId, stat: &libc::stat) {
+    pub(super) fn forget(&mut self, container: NamespaceId, stat: &libc::stat) {
         self.known.remove(&self.key(container, stat.st_dev, stat.st_ino));
     }
 
-    pub(crate) fn forget_container(&mut self, container: NamespaceId) {
+    pub(super) fn forget_container(&mut self, container: NamespaceId) {
         self.known.retain(|key, _| key.container != Some(container));
     }
 
@@ -138,9 +139,9 @@ impl Inodes {
 
     /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.
     pub(crate) fn modified(&self, inode: &Inode, stat: &libc::stat) -> Timespec {
-        match self.is_input(inode, stat) {
-            true => Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec },
-            false => crate::time::timespec(inode.modified.get().unwrap_or(self.epoch)),
+        if self.is_input(inode, stat) {
+            return Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec };
         }
+        crate::time::timespec(inode.modified.get().unwrap_or(self.epoch))
     }
 }

@@ -13,8 +13,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
-use crate::process::{ThreadId, ThreadState};
-use crate::world::{Event, World};
+use crate::process::ThreadId;
 
 /// The mean number of calls from one change point to the next is 2 to one of these powers.
 const SPACING_POWERS: std::ops::RangeInclusive<u32> = 2..=6;
@@ -25,29 +24,33 @@ const MAX_DOUBLINGS: u32 = 8;
 const MAX_PREEMPTED: usize = 2;
 
 /// The priorities of one machine's threads.
-pub(crate) struct Priorities {
+pub(super) struct Priorities {
     rng: ChaCha8Rng,
     spacing: u32,
     /// A thread begins with a positive priority, and each change point gives a lower negative one.
     of_threads: FxHashMap<ThreadId, i64>,
     /// The times at which the preempted threads go on.
     releases: Vec<Duration>,
-    pub preemptions: u32,
+    preemptions: u32,
 }
 
 impl Priorities {
-    pub(crate) fn new(seed: u64) -> Priorities {
+    pub(super) fn new(seed: u64) -> Priorities {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let spacing = 1 << rng.random_range(SPACING_POWERS);
         Priorities { rng, spacing, of_threads: FxHashMap::default(), releases: Vec::new(), preemptions: 0 }
     }
 
-    pub(crate) fn of(&mut self, thread: ThreadId) -> i64 {
+    pub(super) fn of(&mut self, thread: ThreadId) -> i64 {
         *self.of_threads.entry(thread).or_insert_with(|| self.rng.random_range(1..i64::MAX))
     }
 
+    pub(super) fn preemptions(&self) -> u32 {
+        self.preemptions
+    }
+
     /// Draws whether a thread is at a change point. If so, returns the time until which it is preempted.
-    fn change(&mut self, thread: ThreadId, now: Duration) -> Option<Duration> {
+    pub(super) fn change(&mut self, thread: ThreadId, now: Duration) -> Option<Duration> {
         self.releases.retain(|release| *release > now);
         if self.releases.len() == MAX_PREEMPTED || !self.rng.random_ratio(1, self.spacing) {
             return None;
@@ -59,20 +62,5 @@ impl Priorities {
         let release = now + MIN_DELAY * (1 << self.rng.random_range(0..=MAX_DOUBLINGS));
         self.releases.push(release);
         Some(release)
-    }
-}
-
-impl World {
-    /// Takes the running thread off the processor before its call, if that is a change point. Returns true if so.
-    pub(crate) fn preempt(&mut self, id: ThreadId) -> bool {
-        let process = &self.processes[&self.thread(id).process];
-        let priorities = self.machines[process.machine.0].priorities.as_mut().filter(|_| !process.is_starting);
-        let Some(release) = priorities.and_then(|priorities| priorities.change(id, self.now)) else { return false };
-
-        let alarm = self.agenda.add(release, Event::Release(id));
-        let thread = self.thread_mut(id);
-        thread.state = ThreadState::Held;
-        thread.alarm = Some(alarm);
-        true
     }
 }

@@ -1,0 +1,197 @@
+//! One thread: where it stands, and what the world has to remember until it goes on.
+
+use std::time::Duration;
+
+use syscalls::Sysno;
+
+use super::ProcessId;
+use crate::abi::{Pointer, SignalSet};
+use crate::arch::spin::Cycle;
+use crate::arch::{CallRegisters, Registers};
+use crate::calls::CallState;
+use crate::halt::Halt;
+use crate::scheduler::Pace;
+use crate::tracee::Tracee;
+
+pub(crate) struct Thread {
+    tracee: Tracee,
+    process: ProcessId,
+    /// Its number among the threads of its machine.
+    number: u64,
+    /// Its id in each namespace of its process; empty until it is needed.
+    ids: Vec<i32>,
+    /// Its registers at its last call. They lose the number of one that has made a thread or a program.
+    registers: Registers,
+    /// The call at which it stands, unless that was answered.
+    call: Option<CallState>,
+    /// Set if its last `clone` was for a thread, and not for a process.
+    makes_thread: bool,
+    /// The word that is cleared when it ends (set_tid_address(2)).
+    clear_on_exit: Pointer<u32>,
+    spin: Option<Spin>,
+    pace: Pace,
+    pub(super) cpu_time: Duration,
+
+    /// Set until it was seen without a pending signal.
+    pub(super) may_have_signal: bool,
+    /// The signals that its wait blocks; null for its own mask.
+    pub(super) wait_mask: Pointer<SignalSet>,
+    /// The registers with which the kernel restarts or fails the call that a signal has interrupted.
+    pub(super) interrupted: Option<Registers>,
+    /// Set while a SIGSTOP is pending that was only meant to interrupt it.
+    is_to_be_stopped: bool,
+}
+
+/// A thread's wait in a cycle.
+pub(crate) struct Spin {
+    pub cycle: Cycle,
+    /// The simulated time that it has slept there.
+    pub slept: Duration,
+}
+
+impl Thread {
+    pub(super) fn new(tracee: Tracee, process: ProcessId, number: u64) -> Result<Thread, Halt> {
+        Ok(Thread {
+            tracee,
+            process,
+            number,
+            ids: Vec::new(),
+            registers: tracee.registers()?.without_call(),
+            call: None,
+            makes_thread: false,
+            clear_on_exit: Pointer::NULL,
+            spin: None,
+            pace: Pace::default(),
+            cpu_time: Duration::ZERO,
+            may_have_signal: false,
+            wait_mask: Pointer::NULL,
+            interrupted: None,
+            is_to_be_stopped: false,
+        })
+    }
+
+    pub(crate) fn tracee(&self) -> Tracee {
+        self.tracee
+    }
+
+    pub(crate) fn process(&self) -> ProcessId {
+        self.process
+    }
+
+    pub(crate) fn number(&self) -> u64 {
+        self.number
+    }
+
+    pub(crate) fn registers(&self) -> &Registers {
+        &self.registers
+    }
+
+    pub(crate) fn pace(&self) -> Pace {
+        self.pace
+    }
+
+    pub(crate) fn cpu_time(&self) -> Duration {
+        self.cpu_time
+    }
+
+    /// Returns its id in the namespace of this depth.
+    pub(crate) fn id_at(&mut self, depth: usize) -> Option<i32> {
+        if depth == 0 {
+            return Some(self.tracee.0.as_raw());
+        }
+
+        if self.ids.is_empty() {
+            self.ids = self.tracee.status().ok()?.ids("NSpid");
+        }
+        self.ids.get(depth).copied()
+    }
+
+    /// Gives it the id of its process, as the kernel does when one of several threads executes a program.
+    pub(crate) fn become_leader(&mut self, leader: Tracee) {
+        self.tracee = leader;
+        self.ids.clear();
+    }
+
+    /// Gives it a number on another machine. What it has done so far must leave no trace in what it sees there.
+    pub(super) fn begin_anew(&mut self, number: u64) {
+        self.number = number;
+        self.pace = Pace::default();
+        self.cpu_time = Duration::ZERO;
+    }
+
+    // ---- calls
+
+    /// Notes that it has stopped at a call, and returns the time that this takes.
+    pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Result<Duration, Halt> {
+        assert!(self.call.is_none(), "a thread goes on only after its call has ended");
+
+        self.registers = self.tracee.registers()?;
+        self.call = Some(CallState::default());
+        self.interrupted = None;
+        Ok(self.pace.begin_call(is_of_harness))
+    }
+
+    /// Returns the state of the call at which it stands, unless that was answered.
+    pub(crate) fn call(&self) -> Option<&CallState> {
+        self.call.as_ref()
+    }
+
+    /// Keeps the state of its call for the next evaluation.
+    pub(crate) fn begin_wait(&mut self, state: CallState) {
+        *self.call.as_mut().expect("a thread waits in a call") = state;
+        self.pace.begin_wait();
+    }
+
+    /// Notes that its call was answered. Returns the time for which it has to sleep, if it seems to poll.
+    pub(crate) fn end_call(&mut self, was_idle: bool) -> Option<Duration> {
+        assert!(self.call.take().is_some(), "a call ends once");
+
+        self.wait_mask = Pointer::NULL;
+        self.pace.end_call(was_idle)
+    }
+
+    pub(crate) fn last_call_is_among(&self, calls: &[Sysno]) -> bool {
+        calls.iter().any(|call| call.id() as u64 == self.registers.call_number())
+    }
+
+    /// Notes that its last call has made a thread or a program, and so cannot begin anew.
+    pub(crate) fn forget_last_call(&mut self) {
+        self.registers = self.registers.without_call();
+    }
+
+    pub(crate) fn makes_thread(&self) -> bool {
+        self.makes_thread
+    }
+
+    pub(crate) fn set_makes_thread(&mut self, makes_thread: bool) {
+        self.makes_thread = makes_thread;
+    }
+
+    pub(crate) fn clear_on_exit(&self) -> Pointer<u32> {
+        self.clear_on_exit
+    }
+
+    pub(crate) fn set_clear_on_exit(&mut self, word: Pointer<u32>) {
+        self.clear_on_exit = word;
+    }
+
+    // ---- cycles
+
+    pub(crate) fn take_spin(&mut self) -> Option<Spin> {
+        self.spin.take()
+    }
+
+    pub(crate) fn set_spin(&mut self, spin: Spin) {
+        self.spin = Some(spin);
+    }
+
+    /// Notes that the SIGSTOP is still pending by which the world has tried to interrupt it.
+    pub(crate) fn expect_interruption(&mut self) {
+        self.is_to_be_stopped = true;
+    }
+
+    /// Returns true if such a SIGSTOP was pending. It no longer is.
+    pub(crate) fn take_interruption(&mut self) -> bool {
+        std::mem::take(&mut self.is_to_be_stopped)
+    }
+}

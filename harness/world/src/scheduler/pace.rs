@@ -1,0 +1,82 @@
+//! The time that calls take, and how threads that seem to poll are slowed down.
+
+use std::time::Duration;
+
+/// The time that a call takes.
+pub(crate) const CALL_TIME: Duration = Duration::from_micros(1);
+/// The calls without a wait after which a thread counts as polling, and the time that each further one takes. A program
+/// that never waits would otherwise need ten real seconds for each simulated one.
+const BUSY_CALLS: u32 = 20_000;
+const BUSY_CALL_TIME: Duration = Duration::from_micros(50);
+
+/// The calls in a row that may find nothing to do before the thread is put to sleep. Its sleep grows with each further
+/// one by the first of these times, up to the second.
+const IDLE_CALLS: u32 = 16;
+const IDLE_STEP: Duration = Duration::from_micros(10);
+const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
+
+/// A node that loses so much time in these two ways may have had real work, such as a long log to replay.
+const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
+
+/// How much one thread seems to poll.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Pace {
+    /// Its calls since it has last waited.
+    busy_calls: u32,
+    /// The last of them in a row that have found nothing to do.
+    idle_calls: u32,
+}
+
+impl Pace {
+    /// Counts a call that begins, and returns the time that it takes. More than [`CALL_TIME`] is a delay.
+    pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Duration {
+        self.busy_calls = self.busy_calls.saturating_add(1);
+
+        // The harness may be busy for long with a loop that ends, but must not stop the time for ever.
+        match self.busy_calls {
+            busy if is_of_harness && busy < 50 * BUSY_CALLS => Duration::ZERO,
+            ..BUSY_CALLS => CALL_TIME,
+            _ => BUSY_CALL_TIME,
+        }
+    }
+
+    pub(crate) fn begin_wait(&mut self) {
+        self.busy_calls = 0;
+    }
+
+    /// Counts a call that ends. Returns the time for which the thread has to sleep, if it has to.
+    pub(crate) fn end_call(&mut self, was_idle: bool) -> Option<Duration> {
+        self.idle_calls = if was_idle { self.idle_calls + 1 } else { 0 };
+
+        let beyond = self.idle_calls.checked_sub(IDLE_CALLS)?;
+        Some((IDLE_STEP * (beyond + 1)).min(MAX_IDLE_SLEEP))
+    }
+
+    pub(crate) fn idle_calls(self) -> u32 {
+        self.idle_calls
+    }
+}
+
+/// The time in which any thread of a machine was being slowed down. All other time is deducted from it, since many
+/// threads spin briefly before each wait.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Lag {
+    amount: Duration,
+    /// The end of the last delay.
+    since: Duration,
+}
+
+impl Lag {
+    /// Adds a delay that begins now.
+    pub(super) fn add(&mut self, delay: Duration, now: Duration) {
+        let begin = now.max(self.since);
+        let end = begin.max(now + delay);
+
+        self.amount = self.amount.saturating_sub(begin - self.since) + (end - begin);
+        self.since = end;
+    }
+
+    pub(super) fn is_notable(&self) -> bool {
+        self.amount >= NOTABLE_SLOWDOWN
+    }
+}

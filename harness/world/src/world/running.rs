@@ -1,0 +1,170 @@
+//! The way of the running thread to its next stop. It may spin or hang on that way.
+
+use std::time::Duration;
+
+use nix::libc;
+use syscalls::Sysno;
+
+use super::World;
+use crate::arch::spin::{self, Arrival};
+use crate::arch::{self, CallRegisters, quick_poll};
+use crate::halt::Halt;
+use crate::process::{Spin, ThreadId};
+use crate::time::ClockKind;
+use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog};
+
+/// The first and the longest sleep of a thread in a cycle. Between them, each is a quarter of the time so far.
+const FIRST_SPIN_SLEEP: Duration = Duration::from_micros(10);
+const MAX_SPIN_SLEEP: Duration = Duration::from_millis(20);
+
+/// The function that lets a thread run on, with a signal unless that is 0.
+type Resume = fn(Tracee, i32) -> Result<(), Halt>;
+
+impl World {
+    /// Lets the running thread go on with a signal, unless that is 0. Returns its next stop; none if it was put to sleep
+    /// in a cycle.
+    pub(super) fn run_to_stop(&mut self, id: ThreadId, signal: i32) -> Result<Option<Stop>, Halt> {
+        self.show_clocks(id);
+
+        let thread = self.processes.thread_mut(id);
+        let (arrival, slept) = match thread.take_spin() {
+            Some(Spin { cycle, slept }) => (spin::go_round(thread.tracee(), cycle)?, slept),
+            None => (None, Duration::ZERO),
+        };
+        let (arrival, slept) = match arrival {
+            Some(arrival) => (arrival, slept),
+            None => (self.run_freely(id, signal)?, Duration::ZERO),
+        };
+        self.spend(id, self.processes.process_of(id).image().vdso.time_taken());
+
+        match arrival {
+            Arrival::At(stop) => Ok(Some(stop)),
+            Arrival::In(_) if slept > self.real.spin_limit => Err(self.spins_for_ever(id)),
+            Arrival::In(cycle) => {
+                let sleep = (slept / 4).clamp(FIRST_SPIN_SLEEP, MAX_SPIN_SLEEP);
+                self.processes.thread_mut(id).set_spin(Spin { cycle, slept: slept + sleep });
+                self.scheduler.suspend(id, Some(self.timeline.now() + sleep));
+                Ok(None)
+            }
+        }
+    }
+
+    fn run_freely(&mut self, id: ThreadId, signal: i32) -> Result<Arrival, Halt> {
+        let thread = self.processes.thread(id);
+        let process = self.processes.process(thread.process());
+        let tracee = thread.tracee();
+
+        let executes = thread.last_call_is_among(&[Sysno::execve, Sysno::execveat]);
+        if executes && process.threads().len() > 1 {
+            tracee.resume(signal)?;
+            return self.await_execution(id).map(Arrival::At);
+        }
+
+        // A signal could make these calls begin anew.
+        let is_of_harness = self.machines.is_harness(process.machine());
+        let can_be_interrupted = !is_of_harness && !executes && !thread.last_call_is_among(arch::calls::FORKS);
+
+        let must_see_polls = process.descriptors().must_see_polls(self.streams.is_touched());
+        let resume: Resume = if must_see_polls { Tracee::resume_to_edge } else { Tracee::resume };
+        let mut watchdog = Watchdog::new(tracee, self.patience(is_of_harness));
+
+        resume(tracee, signal)?;
+        loop {
+            match self.await_stop(id, &mut watchdog)? {
+                Some(Stop::Edge) => quick_poll::reveal(tracee)?,
+                Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
+                Some(stop) if self.pass_breakpoint(id, stop)? => {}
+                Some(stop) => return Ok(Arrival::At(stop)),
+                None if !can_be_interrupted || !spin::can_examine(tracee)? => continue,
+                None => match self.look_for_cycle(id)? {
+                    Some(Arrival::At(stop)) if self.pass_breakpoint(id, stop)? => {}
+                    Some(arrival) => return Ok(arrival),
+                    None => {}
+                },
+            }
+            resume(tracee, 0)?;
+        }
+    }
+
+    /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
+    fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
+        if stop != Stop::Signal(libc::SIGTRAP) {
+            return Ok(false);
+        }
+        self.coverage.pass_breakpoint(&self.processes, id, self.timeline.history_time())
+    }
+
+    /// Interrupts a thread that runs. Returns none if it computes; it then stands still.
+    fn look_for_cycle(&mut self, id: ThreadId) -> Result<Option<Arrival>, Halt> {
+        let tracee = self.processes.thread(id).tracee();
+        tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
+
+        let Some(earlier) = spin::await_interruption(tracee)? else { return spin::examine(tracee) };
+        self.processes.thread_mut(id).expect_interruption();
+        Ok(Some(Arrival::At(earlier)))
+    }
+
+    fn show_clocks(&self, id: ThreadId) {
+        let thread = self.processes.thread(id);
+        let process = self.processes.process(thread.process());
+        let machine = process.machine();
+
+        let monotonic = self.timeline.read(machine, ClockKind::Monotonic);
+        let wall = self.timeline.read(machine, ClockKind::Wall);
+        process.image().vdso.show(monotonic, wall, self.machines.is_harness(machine), thread.pace().idle_calls());
+    }
+
+    /// Returns the CPU time that a thread may use between two stops.
+    pub(super) fn patience(&self, is_of_harness: bool) -> Duration {
+        if is_of_harness { Duration::MAX } else { self.real.spin_limit }
+    }
+
+    /// Waits for the next stop of the running thread, unless it is stuck. Returns none from time to time while the
+    /// thread computes.
+    fn await_stop(&mut self, id: ThreadId, watchdog: &mut Watchdog) -> Result<Option<Stop>, Halt> {
+        let tracee = self.processes.thread(id).tracee();
+        loop {
+            if let Some((_, stop)) = tracee::next_stop(Some(tracee))? {
+                return Ok(Some(stop));
+            }
+
+            // The checkers have time limits, which must run out.
+            if self.timeline.is_finished() {
+                self.timeline.follow_real_time();
+                self.show_clocks(id);
+            }
+
+            if watchdog.look().map_err(|stuck| self.give_up(id, stuck))? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Says why the running thread does not come to its next stop.
+    pub(super) fn give_up(&self, id: ThreadId, stuck: Stuck) -> Halt {
+        match stuck {
+            Stuck::Sleeping => Halt::Sleeping { place: self.place(id), call: self.name_of_call(id) },
+            Stuck::Computing => {
+                let tracee = self.processes.thread(id).tracee();
+                tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
+
+                match tracee.wait() {
+                    Ok(_) => self.spins_for_ever(id),
+                    Err(halt) => halt,
+                }
+            }
+        }
+    }
+
+    /// Names the instruction of a thread that stands still in an endless loop.
+    fn spins_for_ever(&self, id: ThreadId) -> Halt {
+        let tracee = self.processes.thread(id).tracee();
+        let address = tracee.registers().map_or(0, |registers| registers.instruction());
+
+        let address = match tracee.mapping_at(address).filter(|mapping| mapping.inode != 0) {
+            Some(mapping) => format!("{}+{:#x}", mapping.path, mapping.offset),
+            None => format!("{address:#x}"),
+        };
+        Halt::Spinning { place: self.place(id), limit: self.real.spin_limit, address }
+    }
+}

@@ -1,0 +1,231 @@
+//! The turn of a thread: what happens at each of its stops.
+
+use std::time::Duration;
+
+use nix::libc;
+
+use super::World;
+use crate::arch::{self, CallRegisters};
+use crate::calls::{self, Call, CallError, Outcome};
+use crate::halt::Halt;
+use crate::process::{Delivery, ThreadId};
+use crate::scheduler::{CALL_TIME, ThreadState, Turn};
+use crate::time::ClockKind;
+use crate::tracee::Stop;
+use crate::wait::Wait;
+
+impl World {
+    pub(super) fn next_turn(&mut self) -> Option<Turn> {
+        // After the end of the run, nodes would only add lines to their logs that no other run has. The checks of a
+        // plan still run then, in a program of the clients.
+        if self.timeline.is_finished() {
+            return self.scheduler.next_of(self.machines.clients(), |id| self.processes.process_of(id).stands_still());
+        }
+        self.scheduler.next(|id| self.processes.process_of(id).stands_still())
+    }
+
+    /// Runs a thread until it waits, its slice is over, or the harness has something to do.
+    pub(super) fn run_turn(&mut self, mut turn: Turn) -> Result<(), Halt> {
+        let id = turn.thread;
+        let machine = self.processes.machine_of(id);
+
+        loop {
+            self.step(id).map_err(|halt| self.explain(id, halt))?;
+            self.settle()?;
+            turn.calls -= 1;
+
+            let is_over = turn.calls == 0 || !self.can_go_on(id) || self.processes.machine_of(id) != machine;
+            if is_over || self.timeline.must_stop() || self.scheduler.gives_way(turn) {
+                break;
+            }
+        }
+
+        self.scheduler.end_turn(id);
+        Ok(())
+    }
+
+    fn can_go_on(&self, id: ThreadId) -> bool {
+        self.scheduler.is(id, ThreadState::Running) && !self.processes.process_of(id).stands_still()
+    }
+
+    fn explain(&self, id: ThreadId, halt: Halt) -> Halt {
+        if halt.is_about_lost_process() && self.processes.has_thread(id) { Halt::Killed(self.place(id)) } else { halt }
+    }
+
+    /// Handles the call at which the running thread stands, and lets it go on to its next stop.
+    fn step(&mut self, id: ThreadId) -> Result<(), Halt> {
+        if self.processes.thread(id).call().is_some() {
+            let mut call = self.call_of(id)?;
+
+            // The harness waits for a node that starts, so no fault may hold that.
+            let is_starting = self.processes.process(call.process).is_starting();
+            if !is_starting && self.scheduler.apply_faults(id, call.now, |point| calls::is_at(&call, point)) {
+                return Ok(());
+            }
+            self.conclude(&mut call)?;
+        }
+
+        if self.can_go_on(id) { self.resume(id) } else { Ok(()) }
+    }
+
+    fn call_of(&self, id: ThreadId) -> Result<Call, Halt> {
+        let is_of_harness = self.is_of_harness(id);
+        let patience = self.patience(is_of_harness);
+
+        Call::new(&self.processes, &self.timeline, id, is_of_harness, patience)
+            .ok_or_else(|| Halt::Unsupported { place: self.place(id), what: self.name_of_call(id) })
+    }
+
+    /// Returns the name of the last call of a thread.
+    pub(super) fn name_of_call(&self, id: ThreadId) -> String {
+        calls::name_of(self.processes.thread(id).registers().call_number())
+    }
+
+    /// Evaluates a call, and answers it unless it has to wait.
+    fn conclude(&mut self, call: &mut Call) -> Result<(), Halt> {
+        let outcome = match calls::evaluate(self, call) {
+            Ok(outcome) => outcome,
+            Err(error) => self.outcome_of_error(call, error)?,
+        };
+
+        // The call may have ended its own process.
+        if !self.processes.has_thread(call.thread) {
+            return Ok(());
+        }
+
+        match outcome {
+            Outcome::Wait(wait) => {
+                if let Some(source) = wait.source {
+                    self.scheduler.watch(call.thread, source);
+                }
+                if !self.processes.is_interrupted(call.thread, wait)? {
+                    self.begin_wait(call, wait);
+                    return Ok(());
+                }
+                self.interrupt(call, wait)?;
+            }
+            Outcome::Pass => {}
+            Outcome::Return(result) | Outcome::Idle(result) => call.answer(result)?,
+            Outcome::Yield => call.answer(0)?,
+            Outcome::Repeat => call.repeat()?,
+        }
+
+        self.end_call(call, outcome);
+        Ok(())
+    }
+
+    fn outcome_of_error(&mut self, call: &Call, error: CallError) -> Result<Outcome, Halt> {
+        match error {
+            CallError::Errno(error) => Ok(Outcome::Return(-(error as i64))),
+            CallError::Refused(what) => {
+                if !call.is_of_harness && !self.recorder.has_refusal() {
+                    self.recorder.note_refusal(what, self.place(call.thread));
+                }
+                Ok(Outcome::Return(-i64::from(libc::EINVAL)))
+            }
+            CallError::Unsupported(what) => Err(Halt::Unsupported { place: self.place(call.thread), what }),
+            CallError::Stuck(stuck) => Err(self.give_up(call.thread, stuck)),
+            CallError::Halt(halt) => Err(halt),
+        }
+    }
+
+    fn begin_wait(&mut self, call: &mut Call, wait: Wait) {
+        if !call.has_waited() {
+            self.trace_call(call, Outcome::Wait(wait));
+        }
+        self.processes.thread_mut(call.thread).begin_wait(call.state_after_wait());
+
+        let clocks = self.timeline.clocks(call.machine);
+        self.scheduler.suspend(call.thread, wait.deadline.map(|deadline| clocks.next_look(deadline, call.now)));
+    }
+
+    /// Ends a wait for a signal. A call that has done a part of its work returns that.
+    fn interrupt(&mut self, call: &Call, wait: Wait) -> Result<(), Halt> {
+        call.tell_rest(wait.deadline);
+        if call.state.progress > 0 {
+            return call.answer(call.state.progress as i64);
+        }
+        self.processes.thread_mut(call.thread).interrupt(call, wait)
+    }
+
+    fn end_call(&mut self, call: &Call, outcome: Outcome) {
+        let id = call.thread;
+        self.trace_call(call, outcome);
+        self.futexes.leave(id);
+
+        let was_idle = matches!(outcome, Outcome::Idle(_) | Outcome::Yield);
+        if let Some(sleep) = self.processes.thread_mut(id).end_call(was_idle) {
+            self.count_delay(id, sleep);
+            self.scheduler.suspend(id, Some(call.now + sleep));
+        } else if matches!(outcome, Outcome::Yield) {
+            self.scheduler.end_turn(id);
+        }
+    }
+
+    /// Lets the running thread go on until it stands at a call, or has made a thread or a program.
+    fn resume(&mut self, id: ThreadId) -> Result<(), Halt> {
+        let mut signal = 0;
+        loop {
+            let Some(stop) = self.run_to_stop(id, signal)? else { return Ok(()) };
+
+            signal = match stop {
+                Stop::Call => return self.arrive_at_call(id),
+                Stop::Spawned { is_vfork } => return self.adopt(id, is_vfork),
+                Stop::Executed => return self.begin_program(id),
+                Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
+                Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
+                Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(id)? => 0,
+                Stop::Signal(number) => match self.processes.deliver(&mut self.scheduler, id, number)? {
+                    Delivery::GoesOn => number,
+                    Delivery::Stops => return Ok(()),
+                    Delivery::Ends(death) => return self.end_process(self.processes.thread(id).process(), death),
+                },
+            };
+        }
+    }
+
+    fn emulate_instruction(&mut self, id: ThreadId) -> Result<bool, Halt> {
+        let tracee = self.processes.thread(id).tracee();
+        let now = self.timeline.read(self.processes.machine_of(id), ClockKind::Monotonic);
+        let Some(registers) = arch::emulate(tracee, tracee.registers()?, now) else { return Ok(false) };
+
+        tracee.set_registers(&registers)?;
+        if !self.is_of_harness(id) {
+            self.processes.restore_fault_action(id)?;
+            self.spend(id, CALL_TIME / 10);
+        }
+        Ok(true)
+    }
+
+    fn arrive_at_call(&mut self, id: ThreadId) -> Result<(), Halt> {
+        let machine = self.processes.machine_of(id);
+        let is_of_harness = self.machines.is_harness(machine);
+
+        let time = self.processes.thread_mut(id).begin_call(is_of_harness)?;
+        if time > CALL_TIME {
+            self.count_delay(id, time);
+        }
+        self.spend(id, time);
+
+        if !is_of_harness && !self.recorder.note_call(self.processes.thread(id), machine, self.timeline.now()) {
+            self.recorder.note_divergence(self.name_of_call(id), self.place(id));
+        }
+        Ok(())
+    }
+
+    /// Counts time that a thread loses because it seems to poll.
+    fn count_delay(&mut self, id: ThreadId, delay: Duration) {
+        let is_notable = self.scheduler.count_delay(self.processes.machine_of(id), delay, self.timeline.now());
+        if is_notable && !self.is_of_harness(id) && !self.recorder.has_slowdown() {
+            self.recorder.note_slowdown(self.place(id));
+        }
+    }
+
+    /// Lets time pass in which a thread uses the processor.
+    pub(super) fn spend(&mut self, id: ThreadId, time: Duration) {
+        if !time.is_zero() {
+            self.timeline.advance(time);
+            self.processes.charge(id, time);
+        }
+    }
+}
