@@ -73,7 +73,8 @@ probes! {
     semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory, restore_flags,
     signals_beside_a_computation, poll_of_go, files, open_beneath, numbers_of_sockets_and_pipes,
     wait_for_all_beside_credentials, interrupted_wait_for_all, reset_during_wait_for_all, statx_beside_stat,
-    counter_beside_a_blocked_fault, files_without_a_name, sendfile_between_files, copy_of_a_range
+    counter_beside_a_blocked_fault, files_without_a_name, sendfile_between_files, copy_of_a_range,
+    forms_of_transfers, forms_of_waits, forms_of_names, operations_of_futexes
 }
 
 #[test]

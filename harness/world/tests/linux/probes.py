@@ -620,4 +620,125 @@ def open_beneath():
         print(errno.errorcode[ctypes.get_errno()] if opened < 0 else os.listdir())
 
 
+# The calls that the C library does not make in this form, with their numbers on x86-64.
+NUMBERS = {
+    "open": 2, "stat": 4, "lstat": 6, "poll": 7, "select": 23, "alarm": 37, "sendmsg": 46, "rename": 82, "mkdir": 83,
+    "rmdir": 84, "creat": 85, "link": 86, "unlink": 87, "symlink": 88, "readlink": 89, "utime": 132, "futex": 202,
+    "epoll_wait": 232, "utimes": 235, "mkdirat": 258, "futimesat": 261, "unlinkat": 263, "renameat": 264, "linkat": 265,
+    "symlinkat": 266, "readlinkat": 267, "pselect6": 270, "ppoll": 271, "epoll_pwait": 281, "eventfd": 284,
+    "preadv": 295, "pwritev": 296, "recvmmsg": 299, "sendmmsg": 307,
+}  # fmt: skip
+
+
+def call(name, *arguments):
+    """Makes a system call, prints its result, and returns that."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    words = [ctypes.c_long(it) if isinstance(it, int) else it for it in arguments]
+
+    result = libc.syscall(NUMBERS[name], *words)
+    print(name, errno.errorcode[ctypes.get_errno()] if result < 0 else result)
+    return result
+
+
+def memory(layout, *values):
+    return ctypes.create_string_buffer(struct.pack(layout, *values), struct.calcsize(layout))
+
+
+def forms_of_transfers():
+    data = memory("5s", b"hello")
+    buffers = memory("PN", ctypes.addressof(data), 5)
+
+    file = os.open("file", os.O_CREAT | os.O_RDWR)
+    call("pwritev", file, buffers, 1, 3, 0)
+    call("preadv", file, buffers, 1, 4, 0)
+    print(data.raw, os.pwritev(file, [b"end"], 0, os.RWF_APPEND), os.pread(file, 20, 2))
+
+    receiver = socket.socket(type=socket.SOCK_DGRAM)
+    receiver.bind(("127.0.0.1", 0))
+    sender = socket.socket(type=socket.SOCK_DGRAM)
+    peer = memory("HH4s8x", socket.AF_INET, socket.htons(receiver.getsockname()[1]), bytes([127, 0, 0, 1]))
+    message = memory("PIPNPNi4xI4x", ctypes.addressof(peer), 16, ctypes.addressof(buffers), 1, 0, 0, 0, 0)
+
+    call("sendmsg", sender.fileno(), message, 0)
+    call("sendmmsg", sender.fileno(), message, 1, 0)
+    print(receiver.recvmsg(2)[:3])
+    call("recvmmsg", receiver.fileno(), message, 1, 0, 0)
+    print(struct.unpack("8xI36xi4xI4x", message.raw), peer.raw[4:8])
+
+
+def forms_of_waits():
+    counter = call("eventfd", 0)
+    instance = select.epoll()
+    instance.register(counter, select.EPOLLIN)
+
+    for _ in ("not ready", "ready"):
+        entry = memory("ihh", counter, select.POLLIN, 0)
+        event = memory("=IQ", 0, 0)
+        call("poll", entry, 1, 1)
+        call("ppoll", entry, 1, memory("qq", 0, 1000), 0, 8)
+        call("select", counter + 1, memory("Q", 1 << counter), 0, 0, memory("qq", 0, 1000))
+        call("pselect6", counter + 1, memory("Q", 1 << counter), 0, 0, memory("qq", 0, 1000), 0)
+        call("epoll_wait", instance.fileno(), event, 1, 1)
+        call("epoll_pwait", instance.fileno(), event, 1, 1, memory("Q", 0), 8)
+        print(entry.raw, event.raw[:8])
+        os.eventfd_write(counter, 1)
+
+    call("alarm", 1000)
+    print(signal.alarm(0) > 900)
+
+    child = os.fork() or os._exit(3)
+    print(os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT).si_status, os.wait4(child, 0)[1])
+
+
+def forms_of_names():
+    call("mkdir", b"folder", 0o755)
+    folder = call("open", b"folder", os.O_RDONLY)
+    call("creat", b"folder/a", 0o600)
+    call("link", b"folder/a", b"folder/b")
+    call("linkat", folder, b"b", folder, b"c", 0)
+    call("symlink", b"a", b"folder/d")
+    call("symlinkat", b"b", folder, b"e")
+    call("rename", b"folder/c", b"folder/f")
+    call("renameat", folder, b"f", folder, b"g")
+    call("mkdirat", folder, b"h", 0o755)
+    print(sorted(os.listdir("folder")))
+
+    buffer = memory("144x")
+    call("readlink", b"folder/d", buffer, 10)
+    call("readlinkat", folder, b"e", buffer, 10)
+    for name in ("stat", "lstat"):
+        call(name, b"folder/d", buffer)
+        print(struct.unpack_from("16xQI", buffer))
+
+    for name, *arguments in [
+        ("utime", b"folder/a", memory("2q", 1, 2)),
+        ("utimes", b"folder/d", memory("4q", 3, 4, 5, 6)),
+        ("futimesat", folder, b"b", memory("4q", 7, 8, 9, 10)),
+    ]:
+        call(name, *arguments)
+        print(os.stat("folder/g").st_mtime_ns)
+
+    call("unlink", b"folder/a")
+    call("unlinkat", folder, b"h", 0)
+    call("rmdir", b"folder/h")
+    print(sorted(os.listdir("folder")))
+
+
+def operations_of_futexes():
+    wait, compare_and_requeue, wake_with_operation, wait_for_bits = 0, 4, 5, 9
+    first = memory("i", 1)
+    second = memory("i", 12)
+
+    call("futex", first, wait, 2, 0)
+    call("futex", first, wait, 1, memory("qq", 0, 1000))
+    call("futex", first, wait_for_bits, 1, memory("qq", 1, 0), 0, 1)
+    call("futex", first, wait_for_bits, 1, 0, 0, 0)
+    call("futex", first, compare_and_requeue, 1, 1, second, 2)
+    call("futex", first, compare_and_requeue, 1, 1, second, 1)
+
+    for operation in (1, 2, 3, 4, 0, 5, 8 | 1):
+        call("futex", first, wake_with_operation, 1, 1, second, ctypes.c_uint(operation << 28 | 5 << 12))
+        print(struct.unpack("i", second))
+
+
 globals()[sys.argv[1]]()
