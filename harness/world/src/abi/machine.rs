@@ -1,5 +1,6 @@
 //! The structures that tell a program of its machine.
 
+use super::Pointer;
 use super::plain::structures;
 
 structures! {
@@ -19,6 +20,21 @@ structures! {
         free_high_memory: u64,
         memory_unit: u32,
         last_padding: u32,
+    }
+
+    /// A `struct sock_filter`: an instruction of classic BPF, with the instructions that a jump skips (seccomp(2)).
+    struct SockFilter {
+        code: u16,
+        if_equal: u8,
+        otherwise: u8,
+        value: u32,
+    }
+
+    /// A `struct sock_fprog`.
+    struct SockFprog {
+        length: u16,
+        padding: [u16; 3],
+        instructions: Pointer<SockFilter>,
     }
 
     /// An entry of the auxiliary vector (getauxval(3)).
