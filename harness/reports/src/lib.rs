@@ -47,16 +47,15 @@ pub mod small_test;
 pub mod summary;
 mod suspects;
 pub mod terminal;
-mod test_text;
 mod triage;
 
 pub use crash_reason::CrashReason;
 pub use environment::{EarlyEnd, Environment, WorldRecord, version};
+pub use grudge_testbed::spec::test_text;
 pub use headline::{first_line, wrong_answer};
 pub use receipt::RecordedReceipt;
 pub use row_result::RowResult;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
-pub use test_text::test_text;
 pub use triage::Triage;
 
 /// The results of one run, as `results.json` holds them.
@@ -84,6 +83,7 @@ pub struct Results {
     /// Duration in seconds, from the first operation to the last.
     pub seconds: f64,
     /// The resolved test.
+    #[serde(with = "grudge_testbed::spec::compiled_once")]
     pub spec: TestSpec,
     /// The software and the machine.
     #[serde(default)]
@@ -222,12 +222,16 @@ impl Results {
             )
         })?;
 
-        let results: Results =
-            serde_json::from_slice(&bytes).with_context(|| format!("{} is malformed", path.display()))?;
+        let results = Results::from_json(&bytes).with_context(|| format!("{} is malformed", path.display()))?;
 
         // Runs of older versions get their triage here.
         let environment = results.environment.clone();
         Ok(results.in_environment(environment))
+    }
+
+    /// Parses what `--json` has printed.
+    pub fn from_json(bytes: &[u8]) -> serde_json::Result<Results> {
+        serde_json::from_slice(bytes)
     }
 
     /// Writes `results.json`, `report.html` and `junit.xml` into the run's folder.

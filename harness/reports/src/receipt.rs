@@ -82,7 +82,7 @@ impl RecordedReceipt {
 
 impl From<Value> for RecordedReceipt {
     fn from(json: Value) -> RecordedReceipt {
-        RecordedReceipt { decoded: json::from_value(&json).ok(), json }
+        RecordedReceipt { decoded: Receipt::from_json(&json), json }
     }
 }
 

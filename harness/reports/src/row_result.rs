@@ -20,6 +20,7 @@ const MAX_LINE_CHARS: usize = 300;
 #[serde(rename_all = "kebab-case")]
 pub struct RowResult {
     /// The row.
+    #[serde(with = "grudge_testbed::spec::compiled_once")]
     pub row: Exhibit,
     /// Which of its tests was run; absent if options have made another test of it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -51,7 +51,7 @@ pub fn command_for_file(spec: &TestSpec, file: &Path, store: &Path) -> Result<Co
 /// As [`run`].
 pub fn results(output: &Output) -> Result<Results, Failure> {
     check_exit("test", output)?;
-    Ok(serde_json::from_slice(&output.stdout).context("`grudge test --json` did not print results")?)
+    Ok(Results::from_json(&output.stdout).context("`grudge test --json` did not print results")?)
 }
 
 /// Fails with the message of a command that has ended without a verdict.

@@ -29,7 +29,7 @@ pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
             }
             details {
                 summary { "The test, as in " code { "test.toml" } }
-                pre { (shortened(&toml::to_string_pretty(&results.spec).unwrap_or_default(), 50_000)) }
+                pre { (shortened(&results.spec.to_toml().unwrap_or_default(), 50_000)) }
             }
         }
     }

@@ -5,12 +5,14 @@
 //! its system, and checks it against a backend.
 
 mod assignments;
+pub mod compiled_once;
 pub mod exhibit;
 mod options;
 pub mod require;
 mod resolved;
 mod system_file;
 mod test_file;
+mod test_text;
 
 use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;
@@ -40,6 +42,7 @@ pub use options::{Overrides, Rate, TestSpec, USUAL_TIMEOUT};
 pub use resolved::ResolvedTest;
 pub use system_file::{open_system, warn_of_mistakes};
 pub use test_file::TestFile;
+pub use test_text::test_text;
 
 use crate::finding::Finding;
 #[doc(hidden)]
@@ -138,9 +141,12 @@ impl TestSpec {
     /// They cannot be written.
     pub fn write(&self, file: &Path) -> anyhow::Result<()> {
         self.lay_clients_beside(file)?;
+        store::write(file, self.to_toml()?.as_bytes())
+    }
 
-        let text = toml::to_string_pretty(self).context("cannot write the test as TOML")?;
-        store::write(file, text.as_bytes())
+    /// Returns the text of its `test.toml`.
+    pub fn to_toml(&self) -> anyhow::Result<String> {
+        toml::to_string_pretty(self).context("cannot write the test as TOML")
     }
 
     /// Writes the bundled programs of its clients into the folder of a file.

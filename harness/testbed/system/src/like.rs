@@ -70,7 +70,7 @@ pub(super) fn resolve<'i>(system: &mut DeTable<'i>, origin: &Origin, base_text: 
     let word = word.ok_or_else(|| wrong(&"`like` is the name of a system, or the path of its file"))?;
     let base = origin.base(word).map_err(|cause| wrong(&format!("`like = \"{word}\"`: {cause}")))?;
 
-    *base_text = toml::to_string(&base).map_err(|error| wrong(&error))?;
+    *base_text = base.to_toml().map_err(|error| wrong(&error))?;
     let mut inherited = DeTable::parse(base_text).map_err(|error| wrong(&error))?.into_inner();
 
     drop_outdated(system, &mut inherited);

@@ -135,6 +135,11 @@ impl System {
         Some(System { secrets: self.secrets.clone(), ..System::from_json(&description).ok()? })
     }
 
+    /// Returns it as the text of a file, without its secrets.
+    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        toml::to_string(self)
+    }
+
     /// Reads a description from JSON, with the code that reads the system of a recorded run.
     pub fn from_json(description: &serde_json::Value) -> anyhow::Result<System> {
         Ok(json::from_value::<SystemRef>(description)?.system()?)

@@ -35,7 +35,7 @@ const FIXED: [(&str, &str); 2] = [
 
 /// Returns all variables of the world of a system.
 pub(super) fn of(system: &System) -> BTreeMap<OsString, OsString> {
-    let description = toml::to_string(system).unwrap_or_default();
+    let description = system.to_toml().unwrap_or_default();
     let is_kept = |name: &str| {
         let is_own = name.starts_with("GRUDGE_") && name != "GRUDGE_LOG";
         is_own || KEPT.contains(&name) || description.contains(&format!("{{env:{name}}}"))

@@ -27,6 +27,11 @@ impl Receipt {
         Receipt { nodes, evidence, took: Duration::ZERO }
     }
 
+    /// Reads one that was recorded, unless its form is unknown to this release.
+    pub fn from_json(recorded: &serde_json::Value) -> Option<Receipt> {
+        grudge_store::json::from_value(recorded).ok()
+    }
+
     /// Describes it in one line: `killed n1 n4 (2.2 ms)`.
     pub fn summary(&self) -> String {
         let verb = self.evidence.verb();

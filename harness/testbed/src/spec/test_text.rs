@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 
 use anyhow::{Context, Result};
-use grudge_testbed::spec::TestSpec;
-use grudge_testbed::store;
+use grudge_store as store;
+
+use super::TestSpec;
 
 /// Returns the text of a test file, in which each key of a step has one line.
 pub fn test_text(spec: &TestSpec) -> Result<String> {
