@@ -263,8 +263,8 @@ impl Source {
 
             Source::Planned { asks, planner } => {
                 // The plan has its own declarations.
- let declarations = &Declarations::default();
-let setup = Setup { options, clients: &**asks, declarations, reads, is_ephemeral };
+                let declarations = &Declarations::default();
+                let setup = Setup { options, clients: &**asks, declarations, reads, is_ephemeral };
                 let planned = planned::build(Arc::clone(planner), &setup).map_err(Unsupported::Plan)?;
                 let Behaviour { main, liveness, checks } = planned.behaviour;
 

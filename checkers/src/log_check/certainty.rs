@@ -2,9 +2,9 @@
 
 use grudge_checkers_core::profile::OrderUse;
 use grudge_checkers_core::verdict::Verdict;
-use grudge_checkers_history::{Action, Event};
 use grudge_checkers_history::log::{OperationLog, Timeline};
 use grudge_checkers_history::order::{HappenedBefore, NEVER, OpId};
+use grudge_checkers_history::{Action, Event};
 use grudge_checkers_linearizability::graph::Bounds;
 use rustc_hash::FxHashSet;
 use serde_json::Value;

@@ -63,7 +63,8 @@ fn run(plan: Plan, objects: Objects, mistake: Mistake) -> Vec<CheckRecord> {
     let options = Options { seed: 1, workers: WORKERS, time: TIME, ..Options::default() };
     let clients = registry::connect("set", Protocol::Etcd).expect("etcd has sets");
     let declarations = &registry::declarations("set");
-let setup = Setup { options: &options, clients: &*clients, declarations, reads: Reads::Linearizable, is_ephemeral: false };
+    let setup =
+        Setup { options: &options, clients: &*clients, declarations, reads: Reads::Linearizable, is_ephemeral: false };
     let Behaviour { main, liveness, checks } = plan.with_integrity(objects).build(&setup);
 
     let lag = if mistake == Mistake::Lags { 2 * TIME } else { Duration::ZERO };

@@ -65,7 +65,11 @@ impl Main {
 }
 
 impl Shared {
-    pub(in crate::plan) fn new(generator: Boxed<Invocation>, refusals: Option<Refusals>, declarations: Declarations) -> Shared {
+    pub(in crate::plan) fn new(
+        generator: Boxed<Invocation>,
+        refusals: Option<Refusals>,
+        declarations: Declarations,
+    ) -> Shared {
         let main = Main { generator, refusals, declarations, served: BTreeSet::new(), unanswered: BTreeMap::new() };
         Shared(Arc::new(Mutex::new(main)))
     }
