@@ -258,7 +258,10 @@ fn a_replay_that_differs_names_the_first_call_and_the_file_that_has_changed() {
 
     let text = checkout.run(&format!("replay {RUN}"), 0);
     assert_has(&text, "first differ at system call");
-    assert_has(&text, &format!("changed since the first: {}", checkout.path("mode").display()));
+
+    // Another test may have added Python's caches to a folder that the server reads, too.
+    let changed = text.lines().find_map(|line| line.split_once("changed since the first: "));
+    assert_has(changed.expect(&text).1, &checkout.path("mode").display().to_string());
 }
 
 #[test]
