@@ -262,7 +262,13 @@ fn without_a_last_phase_a_local_operation_does_not_make_up_for_a_timeout() {
 
 #[test]
 fn without_a_last_phase_local_operations_alone_show_no_recovery() {
-    for (work, doubts) in [(repeat("cached"), 1), (Gen::mix([repeat("cached"), repeat("put")]), 0)] {
+    let table = [
+        (Gen::phases([repeat("put").limit(4), repeat("cached")]), 1),
+        (Gen::mix([repeat("put"), repeat("cached")]), 0),
+        (repeat("cached"), 0),
+    ];
+
+    for (work, doubts) in table {
         let main = shared(work.start(&mut scope(1)), None);
         let answer = |_, _, _: &Invocation| (Duration::from_millis(50), Outcome::ok(0, None));
         simulate(&mut main.clone().limit(100), WORKERS, answer);

@@ -198,7 +198,8 @@ impl Generator<Invocation> for UntilServed {
         let Some(worker) = worker else { return };
         let main = self.inner.main();
         let is_local = main.declarations.is_local(&event.f);
-        if event.kind == Kind::Ok {
+        // A plan that has never needed a node cannot show less of one after the faults.
+        if event.kind == Kind::Ok && main.served.iter().any(|name| !main.declarations.is_local(name)) {
             self.patience.note_success(is_local);
         }
 
