@@ -73,7 +73,7 @@ fn the_only_answer_of_a_read_may_look_like_a_status() {
 #[test]
 fn a_cell_that_all_reads_have_and_nobody_has_written_may_mean_that_they_found_nothing() {
     for missing in ["read,,404", "read,,miss"] {
-        assert_says("f,value,result", &[missing, missing, "write,a,"], "unknown", "valid with `--without result`");
+        assert_says("f,value,result", &[missing, missing, "write,m,"], "unknown", "valid with `--without result`");
         assert_says("f,value,result", &["write,a,", missing], "invalid", "");
     }
 

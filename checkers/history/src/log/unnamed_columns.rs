@@ -189,9 +189,11 @@ impl OperationLog {
             return AnswerColumn::Either;
         }
         if !has_conflict {
-            // If all reads have the same word or code and nobody has written it, nothing shows that it is data.
-            let is_foreign = results.first.as_ref().is_some_and(|cell| is_foreign_word_or_code(cell, &written));
-            let may_be_status = values.are_empty() && is_foreign && !results.varies;
+            // If all reads have the same word or code and nobody has written it, nothing shows that it is data. But sums
+            // and appended texts are never written as they are read.
+            let is_word_or_code = results.first.as_ref().is_some_and(|cell| cell.is_string() || is_http_code(cell));
+            let may_be_data = results.has_written || self.ops().any(|op| self.action(op) == Some(Action::Add));
+            let may_be_status = values.are_empty() && is_word_or_code && !results.varies && !may_be_data;
             return if may_be_status { AnswerColumn::ResultOrStatus } else { AnswerColumn::Result };
         }
 
@@ -282,12 +284,6 @@ fn is_status(cell: &Value) -> bool {
         }
         _ => false,
     }
-}
-
-/// Returns true if a cell is a word or an HTTP code that was neither written nor made by appending to what was.
-fn is_foreign_word_or_code(cell: &Value, written: &FxHashSet<Value>) -> bool {
-    let Some(word) = cell.as_str() else { return is_http_code(cell) && !written.contains(cell) };
-    !written.iter().filter_map(Value::as_str).any(|part| !part.is_empty() && word.starts_with(part))
 }
 
 fn is_http_code(cell: &Value) -> bool {
