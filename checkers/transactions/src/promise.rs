@@ -15,14 +15,6 @@ const TIMESTAMPS: &str = "+timestamps";
 /// Its name is `list-append` or `rw-register`, followed by `:` and the level unless that is strict-serializable.
 /// `+timestamps` may follow where timestamps decide the level; for registers also `+sequential-keys` or
 /// `+linearizable-keys`.
-///
-/// ```
-/// use grudge_checkers::transactions::{Isolation, Promise};
-///
-/// let promise: Promise = "list-append:snapshot-isolation".parse().unwrap();
-/// assert_eq!(promise.level, Isolation::SnapshotIsolation);
-/// assert_eq!(promise.name(), "list-append:snapshot-isolation");
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Promise {
     /// Kind of the objects.

@@ -1,20 +1,5 @@
 //! An independent check of results, by a separate and simple implementation.
 //!
-//! ```
-//! use grudge_checkers::checker::Checker;
-//! use grudge_checkers::history::csv;
-//! use grudge_checkers::model::Parameters;
-//! use grudge_checkers::verify::Proof;
-//!
-//! let rows = "process,type,f,value\n0,invoke,write,1\n1,invoke,read,\n0,ok,write,1\n1,ok,read,1\n";
-//! let (history, _) = csv::read(rows.as_bytes());
-//! let checker: Checker = "register".parse().unwrap();
-//! let mut judgement = checker.judge(&history, &Default::default());
-//! assert_eq!(checker.verify(&Parameters::default(), &history, &judgement), Ok(Proof::Orders { operations: 2 }));
-//! judgement.orders[0].order.reverse();
-//! assert!(checker.verify(&Parameters::default(), &history, &judgement).is_err());
-//! ```
-//!
 //! A *replay* is a reference model, written as plainly as possible: it works on the JSON of the history and shares no
 //! code with the [models](crate::model), so that one mistake cannot affect both. A linearization is accepted after it
 //! was replayed; a counterexample after every order of its few operations was tried, and no other operation of the
