@@ -4,7 +4,6 @@
 //! anomaly. That passes the [gate](grudge_checkers::gate), as in `grudge check`: an operation that the check does not
 //! know, or a history in which no answer could have been wrong, makes the verdict `unknown`.
 
-mod failed_assertion;
 mod passed_over;
 mod record;
 
@@ -24,9 +23,9 @@ use grudge_checkers::online::Watch;
 use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::transactions::Isolation;
 use grudge_checkers::verdict::{Verdict, Witness};
+pub use grudge_clients::FailedAssertion;
 use serde_json::Value;
 
-pub use self::failed_assertion::FailedAssertion;
 use self::passed_over::RemainingEvents;
 pub use self::record::{CheckRecord, Doubt, FailedNode, FailureClass, Warning, overall};
 use crate::plan::{self, Searched};

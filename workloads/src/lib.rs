@@ -13,7 +13,6 @@ mod declaration_tests;
 mod etcd_api;
 mod final_reads;
 pub mod generator;
-pub mod holders;
 mod integrity;
 mod keys;
 mod lease;
@@ -39,6 +38,6 @@ pub mod workload;
 mod zookeeper_api;
 
 #[doc(inline)]
-pub use grudge_clients::{self as client, operation};
+pub use grudge_clients::{self as client, holders, operation};
 #[doc(hidden)]
 pub use grudge_clients::{fuzzing, users_code};

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use grudge_checkers::integrity::VersionScope;
 use grudge_checkers::transactions::Isolation;
+use grudge_workloads_catalog as catalog;
 
 use crate::check::Property;
 pub use crate::client::Protocol;
@@ -16,7 +17,7 @@ use crate::{
     recipes, reconfig, register, register_eventual, session, set_eventual, sweep, transactions, watch, zookeeper_api,
 };
 
-/// All workloads, in the order in which they are shown.
+/// All workloads, in the order of their names in the [catalog].
 const WORKLOADS: &[WorkloadInfo] = &[
     register::REGISTER,
     register::SYNCED,
@@ -171,7 +172,11 @@ pub fn extend(own: &[WorkloadInfo]) -> Result<(), String> {
             ..*info
         }));
     }
-    EXTENDED.set(extended).map_err(|_| "workloads were added before".to_owned())
+    if !catalog::extend(own.iter().map(|info| info.name).collect()) {
+        return Err("workloads were added before".to_owned());
+    }
+    EXTENDED.get_or_init(|| extended);
+    Ok(())
 }
 
 /// Builds a workload for clients that talk to the system in this way.
@@ -392,6 +397,26 @@ mod tests {
 
     fn options() -> Options {
         Options { seed: 1, workers: 4, time: Duration::from_secs(1), ..Options::default() }
+    }
+
+    #[test]
+    fn the_catalog_has_the_name_of_each_workload() {
+        let names = Vec::from_iter(all().map(|info| info.name));
+        assert_eq!(Vec::from_iter(catalog::all()), names, "workloads/catalog has to list the same names");
+    }
+
+    #[test]
+    fn each_extension_is_a_workload() {
+        let extensions = Vec::from_iter(list().iter().filter(|info| info.is_extension()).map(|info| info.name));
+        assert_eq!(extensions, catalog::EXTENSIONS);
+    }
+
+    #[test]
+    fn each_protocol_supports_a_workload_that_brings_no_client_code() {
+        for protocol in Protocol::every() {
+            let is_supported = |name| protocol.clients(name, Program::PerProtocol).is_some();
+            assert!(catalog::all().any(is_supported), "nothing can ask a node of {protocol} for its role");
+        }
     }
 
     #[test]

@@ -11,10 +11,7 @@ use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
 use crate::generator::{Boxed, Build, Bursts, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
 pub use crate::integrity::MaxLoss;
 use crate::operation::{Declaration, Declarations, Invocation};
-use crate::{
-    churn, etcd_api, lock, maelstrom, members, persistent_watch, reconfig, register, register_eventual, sweep,
-    zookeeper_api,
-};
+use crate::{churn, etcd_api, lock, maelstrom, members, register, register_eventual, zookeeper_api};
 
 /// Choices of a user about a workload.
 #[derive(Clone, Debug, Default)]
@@ -164,9 +161,7 @@ impl WorkloadInfo {
     #[doc(hidden)]
     #[must_use]
     pub fn is_extension(&self) -> bool {
-        let extensions =
-            [sweep::CONTAINERS, sweep::TIMES_TO_LIVE, persistent_watch::PERSISTENT_WATCH, reconfig::RECONFIG];
-        extensions.iter().any(|workload| workload.name == self.name)
+        grudge_workloads_catalog::EXTENSIONS.contains(&self.name)
     }
 
     /// Returns all requests of a protocol, if the workload draws from its whole API. It may not send all of them.

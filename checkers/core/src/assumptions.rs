@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use grudge_checkers_history::assumed::FalseAnswers;
 use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::parameters::{FailedCas, NullReads, Parameters, RegisterRules};
@@ -148,4 +149,14 @@ impl From<&Parameters> for Assumptions {
             ..Assumptions::default()
         }
     }
+}
+
+/// The writes among which versions are unique and ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum VersionScope {
+    /// All writes.
+    Global,
+    /// Those of one key.
+    PerKey,
 }

@@ -3,8 +3,6 @@
 //!
 //! This crate is a part of `grudge`, and is not meant to be used by itself.
 #![allow(missing_docs, reason = "most items are public only for the other crates of the harness")]
-// Some code serves only what a feature adds.
-#![cfg_attr(not(all(feature = "perfetto", feature = "png")), allow(dead_code))]
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -27,33 +25,28 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub mod bug_report;
-mod calls;
 mod crash_reason;
 mod environment;
 pub mod explanation;
-pub mod export;
-mod fault_words;
 mod headline;
 pub mod html;
 pub mod junit;
 mod lead_up;
 mod maelstrom;
-#[cfg(feature = "parquet")]
-pub mod parquet_records;
-pub mod plot;
-mod receipt;
 pub mod row_result;
 pub mod small_test;
-pub mod summary;
 mod suspects;
 pub mod terminal;
 mod triage;
 
 pub use crash_reason::CrashReason;
 pub use environment::{EarlyEnd, Environment, WorldRecord, version};
+#[cfg(feature = "parquet")]
+pub use grudge_reports_data::parquet_records;
+pub use grudge_reports_data::{RecordedReceipt, export, plot, summary};
+use grudge_reports_data::{calls, fault_words};
 pub use grudge_testbed::spec::test_text;
 pub use headline::{first_line, wrong_answer};
-pub use receipt::RecordedReceipt;
 pub use row_result::RowResult;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;

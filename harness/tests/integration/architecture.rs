@@ -32,7 +32,8 @@ fn dependencies(member: &str) -> BTreeSet<String> {
 /// The folders whose crates those in each folder may depend on. The first row that fits a crate counts.
 const PERMITTED: &[(&str, &[&str])] = &[
     ("checkers/history", &[]),
-    ("checkers/invariants", &["checkers/history", "checkers/core"]),
+    ("checkers/apis", &[]),
+    ("checkers/invariants", &["checkers/history", "checkers/core", "checkers/apis"]),
     ("checkers/linearizability", &["checkers/history", "checkers/core"]),
     ("checkers", &["checkers"]),
     ("nodes/core", &[]),
@@ -44,12 +45,14 @@ const PERMITTED: &[(&str, &[&str])] = &[
     ("nodes/protocols", &["nodes/core", "nodes/raft"]),
     ("nodes/registries", &["nodes/core", "nodes/raft", "nodes/protocols"]),
     ("nodes", &["nodes"]),
-    ("workloads/clients", &["checkers/history", "checkers/core", "checkers/invariants", "nodes/etcd/api"]),
+    ("workloads/catalog", &["checkers/core"]),
+    ("workloads/clients", &["checkers/history", "checkers/core", "checkers/apis", "nodes/etcd/api"]),
     ("workloads", &["checkers", "workloads"]),
     ("harness/linux", &[]),
     ("harness/world", &["harness/linux"]),
     ("harness/testbed", &["checkers", "workloads", "nodes/core", "nodes/catalog", "harness/linux", "harness/testbed"]),
-    ("harness/reports", &["checkers", "workloads", "harness/linux", "harness/testbed"]),
+    ("harness/reports/data", &["checkers/history", "workloads/clients", "harness/testbed"]),
+    ("harness/reports", &["checkers", "workloads", "harness/linux", "harness/testbed", "harness/reports"]),
     (
         "harness/core",
         &[
@@ -78,6 +81,17 @@ fn crates_depend_only_on_permitted_crates() {
             let folder = Path::new(workspace["workspace"]["dependencies"][name]["path"].as_str().expect("a path"));
             assert!(permitted.iter().any(|above| folder.starts_with(above)), "{member}/Cargo.toml may not name {name}");
         }
+    }
+}
+
+#[test]
+fn the_parts_of_the_testbed_need_no_checker_workload_or_replica() {
+    // The hosts depend on all other parts.
+    let compiled = compiled_for("grudge-host");
+    let algorithms = ["checkers-invariants", "checkers-linearizability", "workloads", "nodes-raft", "nodes-zab"];
+
+    for name in algorithms.map(|name| format!("grudge-{name}")) {
+        assert!(!compiled.contains(&name), "a change in {name} would compile the whole testbed again");
     }
 }
 
@@ -269,7 +283,7 @@ fn is_separator(character: char) -> bool {
 #[test]
 fn a_layer_of_the_harness_uses_only_those_below_it() {
     assert_layers("harness/testbed/cluster", &["cluster", "fault"]);
-    assert_layers("harness/testbed", &["finding", "spec", "schema"]);
+    assert_layers("harness/testbed", &["clients", "finding", "spec", "schema"]);
 }
 
 #[test]
@@ -309,7 +323,7 @@ fn broken_rule_of_campaigns(file: &Path, line: &str) -> Option<&'static str> {
 
     // Elsewhere a cost is only handed on, so that each campaign has one place that decides by it.
     let places = ["explore/effort.rs", "shrink/policy.rs", "shrink/time_limit.rs", "suite/mod.rs"];
-    let readings = ["cost().", "cost.start", "cost.second", "cost.operation", "of_short_run", "of_waiting", "_within("];
+    let readings = ["cost().", "cost.start", "cost.second", "cost.operation", "is_low()", "of_waiting", "_within("];
     if readings.iter().any(|reading| line.contains(reading)) && !places.iter().any(|place| file.ends_with(place)) {
         return Some("it decides by the cost of a run outside its campaign's place for that");
     }
@@ -346,7 +360,7 @@ fn the_rules_of_campaigns_refuse_a_world_in_disguise() {
         "if world.backend().has_local_processes() {",
         "let backend = world.backend();",
         "if world.folder_prefix().is_empty() {",
-        "let is_cheap = world.cost().of_short_run() < SECOND;",
+        "let is_cheap = world.cost().is_low();",
     ];
 
     for line in disguises {

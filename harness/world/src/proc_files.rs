@@ -197,7 +197,7 @@ fn status(real: &str, owner: Option<(&Process, &Thread)>) -> String {
             "Cpus_allowed" => writeln!(text, "{name}:\t1"),
             "SigQ" => writeln!(text, "{name}:\t0/65536"),
             "TracerPid" | "Cpus_allowed_list" => writeln!(text, "{name}:\t0"),
-            _ if name.ends_with("ctxt_switches") => writeln!(text, "{name}:\t0"),
+            "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => writeln!(text, "{name}:\t0"),
             "VmSwap" | "VmLck" | "VmPin" => writeln!(text, "{name}:\t       0 kB"),
             _ if value.ends_with(" kB") => writeln!(text, "{name}:\t{:8} kB", 4 * RESIDENT_PAGES),
             _ => writeln!(text, "{name}:{value}"),

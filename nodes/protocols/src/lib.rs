@@ -1,33 +1,17 @@
 //! Paxos, atomic commit, replication without consensus, and gossip. Each protocol opens with an essay: what it promises,
 //! how, and what is left out. Use it through `grudge-nodes`.
-
-use grudge_nodes_core::runtime::event_loops;
-use grudge_nodes_core::service::Launcher;
-use grudge_nodes_raft::kv::KvReplica;
+#![cfg_attr(test, allow(unused, reason = "only the launchers use the protocols"))]
 
 mod commit;
+// A static is compiled even if nothing uses it, and the unit tests need none of these.
+#[cfg(not(test))]
+mod launchers;
 pub mod parts;
 mod paxos;
 mod replication;
 pub mod running_clock;
 pub mod swim;
 
+#[cfg(not(test))]
+pub use launchers::*;
 pub use paxos::multi::MultiPaxos;
-
-/// Registers with basic Paxos.
-pub static PAXOS: Launcher = Launcher::of::<paxos::basic::BasicPaxos>();
-/// Registers with fast Paxos.
-pub static FAST_PAXOS: Launcher = Launcher::of::<paxos::fast::FastPaxos>();
-/// Bank accounts with two-phase commit.
-pub static TWO_PHASE: Launcher = Launcher::of::<commit::two_phase::TwoPhase>();
-/// Bank accounts with three-phase commit.
-pub static THREE_PHASE: Launcher = Launcher::of::<commit::three_phase::ThreePhase>();
-/// Registers on a primary with backups.
-pub static PRIMARY_BACKUP: Launcher = Launcher::of::<replication::primary_backup::PrimaryBackup>();
-/// Registers with quorums.
-pub static QUORUM: Launcher = Launcher::of::<replication::quorum::Quorum>();
-/// Group membership by gossip.
-pub static SWIM: Launcher = Launcher::of::<swim::SwimService>();
-
-#[used]
-static EVENT_LOOPS: fn() = event_loops::compile::<KvReplica<MultiPaxos>>;

@@ -1,9 +1,8 @@
 //! [Raft](raft), and etcd's [key-value store](kv), which runs on any replicated log. Use it through `grudge-nodes`.
 
-use grudge_nodes_core::runtime::event_loops;
-
 pub mod kv;
 pub mod raft;
 
+#[cfg(not(test))]
 #[used]
-static EVENT_LOOPS: fn() = event_loops::compile::<kv::KvReplica<raft::Raft>>;
+static EVENT_LOOPS: fn() = grudge_nodes_core::runtime::event_loops::compile::<kv::KvReplica<raft::Raft>>;

@@ -11,8 +11,10 @@ mod effect;
 mod error;
 #[cfg(feature = "etcd")]
 pub mod etcd;
+mod failed_assertion;
 #[doc(hidden)]
 pub mod fuzzing;
+pub mod holders;
 pub mod http;
 mod leader;
 pub mod log;
@@ -57,6 +59,7 @@ use async_trait::async_trait;
 pub use contain::panic_is_contained;
 pub use effect::Effect;
 pub use error::RequestError;
+pub use failed_assertion::FailedAssertion;
 pub use leader::{Asks, Leader};
 pub use membership::{Member, Membership};
 pub use names::decode;

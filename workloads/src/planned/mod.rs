@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use description::PlanDescription;
 use grudge_checkers::diagnosis::Diagnosis;
 pub use grudge_clients::planner::{Planner, Refusals};
+pub use grudge_workloads_catalog::PLAN as NAME;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -20,9 +21,6 @@ use crate::check::{Check, FailedAssertion};
 use crate::operation::Declarations;
 use crate::plan::Plan;
 use crate::workload::{Behaviour, Setup};
-
-/// The name of the workload. It is in no list, since it has no operations and no checks without its program.
-pub const NAME: &str = "plan";
 
 /// What the generators and checks of one run share.
 struct Session {

@@ -3,25 +3,15 @@
 //! No two acknowledged writes have the same version, a write has a higher one than all that were acknowledged before it
 //! began, and a read of a register has the version of the write that it found. The check takes O(n log n).
 
+pub use grudge_checkers_core::assumptions::VersionScope;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Action, Operation, Outcome};
 use rustc_hash::FxHashMap;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::access::{Found, Key, Shape, Written};
-
-/// The writes among which versions are unique and ordered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum VersionScope {
-    /// All writes.
-    Global,
-    /// Those of one key.
-    PerKey,
-}
 
 /// A successful operation that has a version.
 #[derive(Clone, Copy)]

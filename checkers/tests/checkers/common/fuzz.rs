@@ -6,6 +6,9 @@ use grudge_testing::scaled;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
+/// The most cases that `make test` tries of a comparison that is balanced by then.
+const SHORT_RUN: u64 = 1_000;
+
 /// The number of cases with each verdict.
 type Tally = BTreeMap<&'static str, u64>;
 
@@ -16,7 +19,8 @@ pub fn cases(count: u64, case: impl FnMut(&mut ChaCha8Rng) -> &'static str) {
 
 /// Like [`cases`], and asserts that none of `verdicts` is rare: histories that are all alike prove little.
 ///
-/// A long run has `count` cases. A short run has a tenth of them, and continues only while a verdict is rare.
+/// A long run has `count` cases. A short run has a tenth of them, but at most [`SHORT_RUN`], and continues only while a
+/// verdict is rare.
 pub fn balanced(count: u64, verdicts: &[&str], case: impl FnMut(&mut ChaCha8Rng) -> &'static str) {
     let is_balanced = |tally: &Tally| {
         let total: u64 = tally.values().sum();
@@ -24,7 +28,7 @@ pub fn balanced(count: u64, verdicts: &[&str], case: impl FnMut(&mut ChaCha8Rng)
         total < 100 || verdicts.iter().all(is_frequent)
     };
 
-    let tally = run(scaled(count / 10, count), count, is_balanced, case);
+    let tally = run(scaled(SHORT_RUN.min(count / 10), count), count, is_balanced, case);
     assert!(is_balanced(&tally), "one-sided: {}", format_tally(&tally));
 }
 

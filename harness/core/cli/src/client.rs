@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
+use grudge_testbed::client_binding;
 use grudge_testbed::cluster::client;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::spec::TestSpec;
@@ -17,7 +18,7 @@ pub(super) struct ClientArgs {
 }
 
 pub(super) fn run(args: &ClientArgs) -> Result<Exit, Failure> {
-    let binding = TestSpec::read(&args.test)?.system.description()?.clients().binding();
+    let binding = client_binding(&*TestSpec::read(&args.test)?.system.description()?);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

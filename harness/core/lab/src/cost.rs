@@ -6,6 +6,9 @@ use std::time::Duration;
 const SHORT_LENGTH: Duration = Duration::from_secs(10);
 const SHORT_OPERATIONS: u32 = 1_000;
 
+/// A short run is cheap if it takes less than this.
+const CHEAP_RUN: Duration = Duration::from_secs(1);
+
 /// The time of an ordinary machine that a run takes, by its parts. A part that hardly counts is zero.
 ///
 /// A world declares it in round figures. It is not measured on this machine, since campaigns choose their tests by it,
@@ -22,9 +25,14 @@ pub struct Cost {
 }
 
 impl Cost {
-    /// Returns the time of a short run, by which a campaign can tell how many it affords.
-    pub fn of_short_run(self) -> Duration {
+    /// Returns the time of a short run.
+    fn of_short_run(self) -> Duration {
         self.start + self.of_waiting(SHORT_LENGTH) + SHORT_OPERATIONS * self.operation
+    }
+
+    /// Returns true if a campaign affords hundreds of runs, and need not keep time for a single one.
+    pub fn is_low(self) -> bool {
+        self.of_short_run() < CHEAP_RUN
     }
 
     /// Returns the time that a test takes just by being so long.

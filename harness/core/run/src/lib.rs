@@ -21,17 +21,12 @@
 pub mod client_programs;
 mod deployment;
 mod first_leader;
-mod folder;
-mod known;
 mod machine;
 pub mod manual;
 pub mod programs;
 mod real;
-pub mod runner;
 pub mod scratch;
 pub mod session;
-pub mod sim;
-mod simulated;
 mod start_advice;
 pub mod subprocess;
 pub mod trial;
@@ -39,29 +34,15 @@ pub mod trial;
 use std::path::Path;
 
 pub use deployment::Deployment;
-use grudge_reports::Results;
+pub use grudge_engine::folder::FinishedRun;
+use grudge_engine::{folder, known};
+pub use grudge_engine::{runner, sim};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::store::RunFolder;
 pub use machine::Unsupported;
 use real::PreparedRun;
-
-/// A run that has ended with a verdict.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct FinishedRun {
-    /// The verdict, with the results of all checks.
-    pub results: Results,
-    /// The folder with its test, history, logs and report.
-    pub folder: RunFolder,
-}
-
-impl FinishedRun {
-    pub fn new(results: Results, folder: RunFolder) -> FinishedRun {
-        FinishedRun { results, folder }
-    }
-}
 
 /// Runs a test on real processes, and writes its run folder below `store`. Ctrl-C ends the run early, with a verdict on
 /// the history until then.

@@ -197,7 +197,7 @@ impl PreparedRun {
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
 
         let history = positions.resolve(&history);
-        let network = router.map(|router| router.report(&history));
+        let network = router.map(|router| messages::report(&router, &spec.workload, &history));
         let message_counts = network.as_ref().map(|network| network.counts);
         judgements.extend(network.map(messages::judge));
 

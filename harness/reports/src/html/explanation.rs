@@ -7,7 +7,7 @@ use super::plots::figure;
 use super::text::sentence;
 use super::view::RunView;
 use crate::explanation::{Curve, Explanation, Needs, WrongStep};
-use crate::plot::{self, TimeAxis};
+use crate::plot::TimeAxis;
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
     let Some(explanation) = Explanation::read(run.folder) else { return Markup::default() };
@@ -28,7 +28,7 @@ fn odds(run: &RunView<'_>, curve: &Curve) -> Markup {
     let axis = TimeAxis { moment: curve.jump.as_ref().map(|jump| jump.seconds), ..run.axis() };
     html! {
         @for line in curve.lines() { p { (sentence(&capitalized(&line))) "." } }
-        (figure(&plot::odds::plot(&axis, curve)))
+        (figure(&super::odds::plot(&axis, curve)))
     }
 }
 

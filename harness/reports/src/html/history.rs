@@ -1,33 +1,29 @@
 //! The section in which a reader zooms through the operations. `page.js` draws them from the data here.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use grudge_checkers::history::{Operation, Outcome, Process};
-use grudge_testbed::console::names::shortened;
-use grudge_testbed::console::text::plain;
+use grudge_checkers::history::Operation;
+use grudge_reports_data::bars::Bars;
 use grudge_testbed::store::json;
 use maud::{Markup, PreEscaped, html};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::view::RunView;
-use crate::calls::{brief, has_result};
 use crate::plot::{band_colour, seconds};
 
 /// Of a longer history, the page has so many operations around the violation.
 const MAX_OPERATIONS: usize = 100_000;
 /// The most faults, counted back from the last of these operations.
 const MAX_FAULTS: usize = 5_000;
-/// The most characters of an argument, a result, an error or a key.
-const MAX_CHARS: usize = 60;
 
 /// What the script gets.
 #[derive(Serialize)]
 struct Data {
     /// Each distinct text once.
-    texts: Vec<String>,
-    operations: Vec<Row>,
+    texts: Box<RawValue>,
+    operations: Box<RawValue>,
     faults: Vec<Band>,
     /// The worker of a process is its number modulo this.
     workers: usize,
@@ -39,30 +35,6 @@ struct Data {
     moment: Option<u64>,
 }
 
-/// An operation. Differences keep its numbers short, and it is written as a list.
-struct Row {
-    /// From the invocation before it to its own, in microseconds and in events.
-    wait: u64,
-    skipped: u64,
-    /// From its invocation to its completion, in the same units; no events if it has none.
-    duration: u64,
-    events: u64,
-    process: u64,
-    /// 0 for ok, 1 for fail, 2 for info.
-    outcome: u8,
-    /// Positions among the texts.
-    key: usize,
-    node: usize,
-    label: usize,
-}
-
-impl Serialize for Row {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Row { wait, skipped, duration, events, process, outcome, key, node, label } = self;
-        (wait, skipped, duration, events, process, outcome, key, node, label).serialize(serializer)
-    }
-}
-
 /// A fault, with its times in microseconds.
 #[derive(Serialize)]
 struct Band {
@@ -70,25 +42,6 @@ struct Band {
     end: Option<u64>,
     colour: String,
     label: String,
-}
-
-/// Numbers texts in the order in which they first occur.
-#[derive(Default)]
-struct Texts {
-    all: Vec<String>,
-    positions: HashMap<String, usize>,
-}
-
-impl Texts {
-    fn position(&mut self, text: &str) -> usize {
-        if let Some(position) = self.positions.get(text) {
-            return *position;
-        }
-
-        self.positions.insert(text.to_owned(), self.all.len());
-        self.all.push(plain(text));
-        self.all.len() - 1
-    }
 }
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
@@ -150,38 +103,11 @@ fn shown_part(run: &RunView<'_>) -> Range<usize> {
 }
 
 fn data(run: &RunView<'_>, calls: &[Operation<'_>]) -> Data {
-    let mut texts = Texts::default();
-    let mut operations = Vec::with_capacity(calls.len());
-    let mut previous_time = 0;
-    let mut previous_index = 0;
-
-    for call in calls {
-        let Process::Client(process) = call.process() else { continue };
-        let start = call.invoke.time / 1_000;
-        let end = call.completion.unwrap_or(call.invoke);
-
-        operations.push(Row {
-            wait: start.saturating_sub(previous_time),
-            skipped: call.invoke.index.saturating_sub(previous_index),
-            duration: (end.time / 1_000).saturating_sub(start),
-            events: end.index.saturating_sub(call.invoke.index),
-            process,
-            outcome: match call.outcome() {
-                Outcome::Ok => 0,
-                Outcome::Fail => 1,
-                Outcome::Info => 2,
-            },
-            key: texts.position(&shortened(call.key().unwrap_or_default(), MAX_CHARS)),
-            node: texts.position(&shortened(call.node().unwrap_or_default(), MAX_CHARS)),
-            label: texts.position(&label(call)),
-        });
-        previous_time = start.max(previous_time);
-        previous_index = call.invoke.index;
-    }
+    let Bars { texts, operations, last_start } = Bars::of(calls);
 
     let microseconds = |second: f64| (second * 1e6) as u64;
     let begun =
-        run.results.faults.iter().filter(|span| span.may_have_acted() && microseconds(span.start) <= previous_time);
+        run.results.faults.iter().filter(|span| span.may_have_acted() && microseconds(span.start) <= last_start);
     let faults = begun.rev().take(MAX_FAULTS).map(|span| Band {
         start: microseconds(span.start),
         end: span.end.map(microseconds),
@@ -191,7 +117,7 @@ fn data(run: &RunView<'_>, calls: &[Operation<'_>]) -> Data {
 
     let events = run.results.witness().into_iter().flat_map(|witness| &witness.events);
     Data {
-        texts: texts.all,
+        texts,
         operations,
         faults: faults.collect(),
         workers: run.results.spec.concurrency.max(1),
@@ -199,32 +125,4 @@ fn data(run: &RunView<'_>, calls: &[Operation<'_>]) -> Data {
         culprit: run.results.last_event().map(|event| event.index),
         moment: run.results.moment().map(microseconds),
     }
-}
-
-/// Formats an operation with its outcome: `cas [1,2]`, `read → 7`, `write 3: timeout`.
-fn label(call: &Operation<'_>) -> String {
-    let invoke = call.invoke;
-    let mut label = shortened(&invoke.f, MAX_CHARS);
-    let result = call.completion.filter(|end| call.outcome() == Outcome::Ok && has_result(invoke, end));
-
-    // The result of a transaction repeats its call.
-    let steps = result.unwrap_or(invoke).value.as_array().filter(|_| invoke.f == "txn");
-    if let Some(steps) = steps {
-        label = shortened(&steps.iter().map(transaction_step).collect::<Vec<_>>().join(", "), 2 * MAX_CHARS);
-    } else if !invoke.value.is_null() {
-        label.extend([" ", shortened(&brief(&invoke.value), MAX_CHARS).as_str()]);
-    }
-
-    if let Some(end) = result.filter(|_| steps.is_none()) {
-        label.extend([" → ", shortened(&brief(&end.value), MAX_CHARS).as_str()]);
-    } else if let Some(error) = call.completion.and_then(|end| end.error.as_deref()) {
-        label.extend([": ", shortened(error, MAX_CHARS).as_str()]);
-    }
-    label
-}
-
-/// Formats a step of a transaction: `r 7 [1,2]`.
-fn transaction_step(step: &Value) -> String {
-    let word = |part: &Value| part.as_str().map_or_else(|| brief(part), str::to_owned);
-    step.as_array().map_or_else(|| brief(step), |parts| parts.iter().map(word).collect::<Vec<_>>().join(" "))
 }

@@ -9,6 +9,7 @@ mod faults;
 mod history;
 pub mod layout;
 mod messages;
+mod odds;
 mod operations;
 mod plots;
 mod prelude;

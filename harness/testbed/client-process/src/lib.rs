@@ -25,5 +25,5 @@ pub mod slot;
 pub mod wire;
 
 pub use pool::{ClientPool, Clients};
-pub use server::serve;
+pub use server::{FindClients, serve_with};
 pub use slot::ClientConfig;

@@ -5,22 +5,23 @@ use std::sync::Arc;
 
 use grudge_clients::operation::{Invocation, intern};
 use grudge_clients::{Client, Connect, Target, transcript};
-use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::registry;
 use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt};
 
 use super::wire::{ClientAnswer, ClientRequest, ClientResponse, encode, read_message};
 
-/// Answers requests with the clients of that binding until the input ends.
+/// Returns the clients of the workload with a name, or the reason why there are none.
+pub type FindClients = Box<dyn Fn(&str) -> Result<Arc<dyn Connect>, String> + Send + Sync>;
+
+/// Answers requests until the input ends, with the clients of the workload that the first of them names.
 ///
 /// # Errors
 /// A request is invalid, or the output is closed.
-pub async fn serve(
-    binding: ClientBinding,
+pub async fn serve_with(
+    find_clients: FindClients,
     mut input: impl AsyncBufRead + Unpin,
     mut output: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
-    let mut server = ClientServer { binding, connector: None, client: None, answered_by: None };
+    let mut server = ClientServer { find_clients, connector: None, client: None, answered_by: None };
     while let Some(request) = read_message(&mut input).await? {
         let (response, exchanges) = transcript::record(server.handle(request)).await;
         let answer = ClientAnswer { node: server.answered_by.take(), exchanges, ..response.into() };
@@ -32,7 +33,7 @@ pub async fn serve(
 }
 
 struct ClientServer {
-    binding: ClientBinding,
+    find_clients: FindClients,
     /// The connector and the target, once `start` has named them.
     connector: Option<(Arc<dyn Connect>, Target)>,
     client: Option<Box<dyn Client>>,
@@ -43,12 +44,12 @@ struct ClientServer {
 impl ClientServer {
     async fn handle(&mut self, request: ClientRequest) -> ClientResponse {
         match request {
-            ClientRequest::Start(start) => match registry::connect(&start.workload, self.binding.clone()) {
+            ClientRequest::Start(start) => match (self.find_clients)(&start.workload) {
                 Ok(connect) => {
                     self.connector = Some((connect, start.into_target()));
                     ClientResponse::DONE
                 }
-                Err(error) => refused(error.to_string()),
+                Err(error) => refused(error),
             },
 
             ClientRequest::Open => {
@@ -101,37 +102,4 @@ impl ClientServer {
 /// Returns the response to a request that had no effect and cannot succeed on this connection.
 fn refused(error: impl Into<String>) -> ClientResponse {
     ClientResponse::Fail { error: error.into(), over: true }
-}
-
-#[cfg(test)]
-mod tests {
-    use grudge_workloads::registry::Protocol;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_client_without_an_address_refuses_work() {
-        let input: &[u8] = b"{\"type\":\"open\"}\n{\"type\":\"invoke\",\"f\":\"read\",\"key\":null,\"value\":null}\n";
-        let mut output = Vec::new();
-        serve(Protocol::Etcd.into(), input, &mut output).await.expect("all requests are valid");
-
-        let output = String::from_utf8(output).expect("it is text");
-        let lines: Vec<&str> = output.lines().collect();
-        assert_eq!(
-            lines,
-            [
-                r#"{"type":"fail","error":"not-started","over":true}"#,
-                r#"{"type":"fail","error":"not-open","over":true}"#,
-            ]
-        );
-    }
-
-    #[tokio::test]
-    async fn an_unknown_workload_is_refused_with_a_message() {
-        let input = br#"{"type":"start","worker":0,"workload":"heap","node":"n1","address":"10.42.0.1:2379","cluster":[],"timeout-ms":1,"ttl-ms":1}
-"#;
-        let mut output = Vec::new();
-        serve(Protocol::Etcd.into(), &input[..], &mut output).await.expect("the request is valid");
-        assert!(String::from_utf8_lossy(&output).contains("unknown workload `heap`"));
-    }
 }

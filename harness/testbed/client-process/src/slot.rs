@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use grudge_clients::FailedAssertion;
+use grudge_clients::holders::Holders;
 use grudge_clients::operation::{ErrorKind, Invocation, Outcome, of_program};
 use grudge_clients::planner::Planner;
+use grudge_clients::worker::Worker;
 use grudge_clients::{Client, Connect, Role, Target, transcript};
 use grudge_linux::mutex::lock;
-use grudge_workloads::check::FailedAssertion;
-use grudge_workloads::generator::Worker;
-use grudge_workloads::holders::Holders;
 use tokio::sync::watch;
 use tokio::time::timeout;
 

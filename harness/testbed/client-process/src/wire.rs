@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_clients::FailedAssertion;
 use grudge_clients::operation::{ErrorKind, Invocation, Outcome};
 use grudge_clients::{Access, ClientOptions, Exchange, Peer, Target};
 use grudge_store::json;
-use grudge_workloads::check::FailedAssertion;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

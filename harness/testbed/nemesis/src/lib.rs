@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use futures::future::poll_immediate;
+use futures::future::{BoxFuture, poll_immediate};
+use grudge_clients::worker::Overtime;
 use grudge_cluster::fault::FaultError;
 use grudge_console::stop::Stop;
-use grudge_workloads::generator::Overtime;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -156,7 +156,11 @@ impl Nemesis {
     ///
     /// # Errors
     /// The schedule or the history cannot be written, which is a failure of the harness.
-    pub async fn run(mut self, scheduler: FaultScheduler) -> Result<NemesisReport> {
+    pub fn run(self, scheduler: FaultScheduler) -> BoxFuture<'static, Result<NemesisReport>> {
+        Box::pin(self.follow(scheduler))
+    }
+
+    async fn follow(mut self, scheduler: FaultScheduler) -> Result<NemesisReport> {
         let mut state = NemesisState {
             executor: FaultExecutor::new(Arc::clone(&self.cluster), scheduler, self.seed),
             working: JoinSet::new(),

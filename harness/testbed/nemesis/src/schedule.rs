@@ -121,6 +121,11 @@ impl Schedule {
         store::write(path, text.as_bytes())
     }
 
+    /// Returns it as TOML without the layout of its file.
+    pub fn to_compact_toml(&self) -> Result<String> {
+        toml::to_string(self).context("cannot write the schedule as TOML")
+    }
+
     /// Returns the script that repeats the injected faults in their order, in a run of this length.
     #[must_use]
     pub fn script(&self, trigger: ReplayTrigger, targets: TargetMode, time: Duration) -> Vec<Step> {

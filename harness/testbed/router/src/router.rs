@@ -5,14 +5,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
-use grudge_checkers::set;
-use grudge_checkers_history::paired::PairedHistory;
 use grudge_console::names::shortened;
 use grudge_linux::net::Links;
 use grudge_linux::{mutex, tasks};
-use grudge_store::messages::{Fate, Journal, MessageCount, MessageCounts, MessageRecord, StableLatency};
+use grudge_store::messages::{Fate, Journal, MessageCount, MessageCounts, MessageRecord};
 use grudge_system::{LatencyDistribution, Limits, MaelstromOptions, System};
-use grudge_workloads::maelstrom::has_stable_latency;
 use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -215,15 +212,12 @@ impl Router {
         types.into_iter().choose(rng).cloned()
     }
 
-    /// Completes the journal, and reports on the run with this history.
-    pub fn report(&self, history: &PairedHistory<'_>) -> NetworkReport {
+    /// Completes the journal, and reports on a run with so many operations.
+    pub fn report(&self, operations: usize) -> NetworkReport {
         let mut network = self.lock();
         let mut counts = network.counts;
         for count in [&mut counts.all, &mut counts.clients, &mut counts.servers] {
-            count.per_operation = count.sent as f64 / history.operations().len().max(1) as f64;
-        }
-        if has_stable_latency(&network.workload) {
-            counts.stable_latency = StableLatency::of(&set::stable_latencies(history));
+            count.per_operation = count.sent as f64 / operations.max(1) as f64;
         }
 
         let notes = [

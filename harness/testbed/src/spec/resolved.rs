@@ -11,6 +11,7 @@ use grudge_system::{Release, System, SystemError, own_fault};
 use grudge_workloads::workload::Workload;
 
 use super::{TestSpec, to_std};
+use crate::clients::client_binding;
 
 /// A test whose system exists, and has the parameters and releases that the test chooses.
 pub struct ResolvedTest<'a> {
@@ -78,7 +79,7 @@ impl ResolvedTest<'_> {
         self.check_leaders(system.clients().leaders())?;
         system.check_compiled()?;
 
-        spec.workload_to_run(system.clients().binding())
+        spec.workload_to_run(client_binding(system))
     }
 
     /// Checks that the backend supports its faults, for replicas of that kind.

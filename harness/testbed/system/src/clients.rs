@@ -6,11 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use grudge_clients::http::HttpBinding;
 use grudge_clients::planner::Planner;
-use grudge_clients::{Access, Asks, Client, Connect, Leader, Protocol, Role, Target};
+use grudge_clients::{Access, Asks, Client, Connect, Leader, Program, Protocol, Role, Target};
 use grudge_linux::net::MAX_NODES;
 use grudge_nodes_core::replica::NodeId;
-use grudge_workloads::client_binding::ClientBinding;
-use grudge_workloads::{planned, registry};
+use grudge_workloads_catalog as catalog;
 
 use super::node_context::substitute_plain;
 use super::planner::PlannerProcess;
@@ -64,31 +63,14 @@ impl<'a> Clients<'a> {
         self.kind() == ClientKind::Program
     }
 
-    /// Returns their binding.
-    #[must_use]
-    pub fn binding(&self) -> ClientBinding {
-        match self.kind() {
-            ClientKind::Protocol(protocol) => ClientBinding::Protocol(protocol),
-            ClientKind::Http => {
-                let api = self.http_api().expect("it has the table");
-                ClientBinding::Http(Arc::new(api), Asks { leader: self.leader_query() })
-            }
-            // A client program that lists no workloads may be given any.
-            ClientKind::Program if self.system.workloads.is_empty() => {
-                ClientBinding::External(registry::list().iter().map(|info| info.name.to_owned()).collect(), self.asks())
-            }
-            ClientKind::Program => ClientBinding::External(self.system.workloads.clone(), self.asks()),
-        }
-    }
-
     /// Returns a connector that asks the nodes for their roles.
     #[must_use]
     pub fn asks(&self) -> Arc<dyn Connect> {
         let inner = match self.system.protocol.filter(|protocol| protocol.is_compiled() && self.system.leader.is_none())
         {
             // The clients of any workload can ask for a role, so the first that fits is taken.
-            Some(protocol) => registry::all()
-                .find_map(|workload| protocol.clients(workload.operations(), workload.program))
+            Some(protocol) => catalog::all()
+                .find_map(|workload| protocol.clients(workload, Program::PerProtocol))
                 .expect("every protocol has a workload"),
             None => Arc::new(Asks { leader: self.leader_query() }),
         };
@@ -152,8 +134,7 @@ impl<'a> Clients<'a> {
             return invalid(&["settings"], "`settings` can only be used with a built-in `replica`");
         }
 
-        let known: Vec<&str> =
-            registry::all().map(|entry| entry.name).chain(has_program.then_some(planned::NAME)).collect();
+        let known: Vec<&str> = catalog::all().chain(has_program.then_some(catalog::PLAN)).collect();
         if let Some(unknown) =
             self.system.workloads.iter().chain(&self.system.workload).find(|name| !known.contains(&name.as_str()))
         {
@@ -185,7 +166,7 @@ impl<'a> Clients<'a> {
     }
 
     /// Returns the query for the leader, with its secrets.
-    pub(super) fn leader_query(&self) -> Option<Leader> {
+    pub fn leader_query(&self) -> Option<Leader> {
         let mut leader = self.system.leader.clone()?;
         leader.command = self.system.values().outside_command(&leader.command);
         leader.change_call(|call| change_texts(call, |text| self.system.values().fill(text, substitute_plain)));
@@ -193,7 +174,7 @@ impl<'a> Clients<'a> {
     }
 
     /// Returns the HTTP requests for registers, with their secrets.
-    pub(super) fn http_api(&self) -> Option<HttpBinding> {
+    pub fn http_api(&self) -> Option<HttpBinding> {
         let mut api = self.system.http.clone();
         for call in api.iter_mut().flat_map(calls) {
             change_texts(call, |text| self.system.values().fill(text, substitute_plain));
@@ -248,32 +229,6 @@ mod tests {
     fn system(lines: &str) -> Result<System, String> {
         let text = format!("name = 'x'\nabout = 'x'\nclient-port = 1\ncommand = ['x']\n{lines}");
         System::parse(Path::new("/my/x.toml"), &text).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn the_client_settings_determine_workloads_and_leader_discovery() {
-        let all = registry::list()
-            .iter()
-            .filter(|workload| workload.protocols().any(|protocol| protocol == registry::Protocol::Etcd))
-            .count();
-
-        let table = [
-            ("protocol = 'etcd'", true, all),
-            (HTTP, false, 1),
-            (&format!("{HTTP}http.reads = 'local'"), false, 4),
-            (&format!("{HTTP}leader = {{ request = 'GET /', is = 'yes' }}"), true, 1),
-            ("client = ['./c']\nworkloads = ['lock', 'set']", false, 3),
-            ("client = ['./c']\nworkloads = ['lock']\nleader = { request = 'GET /', is = 'yes' }", true, 1),
-            ("client = ['./c']", false, registry::list().len()),
-            ("client = ['./c']\nprotocol = 'etcd'", true, registry::list().len()),
-            ("client = ['./c']\nprotocol = 'etcd'\nworkloads = ['lock-unfenced']", true, 1),
-        ];
-
-        for (lines, leaders, workloads) in table {
-            let system = system(lines).unwrap_or_else(|error| panic!("{lines}: {error}"));
-            assert_eq!(system.clients().leaders() == LeaderDiscovery::Known, leaders, "{lines}");
-            assert_eq!(system.clients().binding().workloads().len(), workloads, "{lines}");
-        }
     }
 
     #[test]

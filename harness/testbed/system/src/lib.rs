@@ -35,7 +35,7 @@
 //! | [`Releases`] | which releases exist, and their packages |
 //! | [`Parameters`] | the value of each setting |
 //! | [`Values`] | what the placeholders become that are the same on all nodes |
-//! | [`Launch`] | how one node is started |
+//! | [`NodeLaunch`] | how one node is started |
 //! | [`Clients`] | how workers talk to the nodes |
 //! | [`Installation`] | what has to be on this machine |
 //! | [`Publication`] | what others may see of the description |
@@ -92,8 +92,9 @@ pub use backup::BackupProcedure;
 pub use clients::{ClientKind, Clients, LeaderDiscovery};
 pub use error::SystemError;
 pub use fatal_lines::{LinePattern, is_runtime_report, shows_undefined_behaviour};
-use grudge_checkers::integrity::VersionScope;
+use grudge_checkers_core::assumptions::VersionScope;
 use grudge_checkers_core::transactions::isolation::Isolation;
+use grudge_clients::Protocol;
 use grudge_clients::http::HttpBinding;
 use grudge_clients::{Leader, Login, SqlIsolation, Tls};
 use grudge_console::exit::Failure;
@@ -105,11 +106,10 @@ use grudge_nodes_core::replica::bugs::Bug;
 use grudge_packages::ImageName;
 #[cfg(feature = "schema")]
 use grudge_store::schema;
-use grudge_workloads::registry::Protocol;
 pub use image::MountedPath;
 pub use installation::Installation;
 use jiff::fmt::serde::unsigned_duration::friendly::compact;
-pub use launch::Launch;
+pub use launch::NodeLaunch;
 pub use like::Origin;
 pub use line_program::{LineError, LineProgram};
 pub use load::read;
@@ -417,8 +417,8 @@ impl System {
     }
 
     /// Returns the start of a node. Its roles count only if this description [holds for it](System::of_node).
-    pub fn launch<'a>(&'a self, node: &'a NodeContext<'a>) -> Launch<'a> {
-        Launch::of(self, node)
+    pub fn launch<'a>(&'a self, node: &'a NodeContext<'a>) -> NodeLaunch<'a> {
+        NodeLaunch::of(self, node)
     }
 
     pub fn clients(&self) -> Clients<'_> {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use grudge_console::exit::Failure;
 use grudge_store::bundled;
-use grudge_workloads::registry;
+use grudge_workloads_catalog::EXTENSIONS;
 
 use crate::{Mistake, System};
 
@@ -36,7 +36,7 @@ impl System {
     pub fn lacking_extensions(&self, test: Option<&Path>) -> Result<Vec<&'static str>, Failure> {
         self.refuse(&self.wrong_extensions(), test)?;
 
-        let mut lacking = extensions();
+        let mut lacking = EXTENSIONS.to_vec();
         lacking.retain(|name| !self.extensions.iter().any(|listed| listed == name));
         Ok(lacking)
     }
@@ -47,7 +47,7 @@ impl System {
     }
 
     pub fn wrong_extensions(&self) -> Vec<Mistake> {
-        wrong_names(&["extensions"], &self.extensions, &extensions(), "workload of an optional feature")
+        wrong_names(&["extensions"], &self.extensions, EXTENSIONS, "workload of an optional feature")
     }
 
     fn refuse(&self, mistakes: &[Mistake], test: Option<&Path>) -> Result<(), Failure> {
@@ -56,11 +56,6 @@ impl System {
             None => Ok(()),
         }
     }
-}
-
-/// Returns the workloads of all optional features.
-fn extensions() -> Vec<&'static str> {
-    registry::list().iter().filter(|workload| workload.is_extension()).map(|workload| workload.name).collect()
 }
 
 /// Returns a mistake for each name in the list under a key that is none of the known ones.

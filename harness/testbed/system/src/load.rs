@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use grudge_nodes_catalog as systems;
 use grudge_store::bundled::{self, BundledFile, BundledKind};
-use grudge_workloads::planned;
+use grudge_workloads_catalog::PLAN;
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, Deserializer, Error};
 
@@ -100,7 +100,7 @@ impl System {
     pub fn expand_short_forms(&mut self) -> Result<(), Mistake> {
         if let Some(file) = self.python.take() {
             self.client = programs::python_client(&file);
-            self.workload = Some(planned::NAME.to_owned());
+            self.workload = Some(PLAN.to_owned());
             self.workloads.clear();
         }
 

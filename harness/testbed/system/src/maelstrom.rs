@@ -1,10 +1,10 @@
 //! Systems whose nodes speak Maelstrom's protocol on their standard input and output.
 
 use clap::ValueEnum;
+use grudge_clients::Protocol;
 #[cfg(feature = "schema")]
 use grudge_store::schema;
-use grudge_workloads::maelstrom::{LoadOptions, WORKLOADS, has_stable_latency};
-use grudge_workloads::registry::Protocol;
+use grudge_workloads_catalog::maelstrom::{LoadOptions, WORKLOADS, has_stable_latency};
 use serde::{Deserialize, Serialize};
 
 use super::{Mistake, System};
@@ -143,8 +143,7 @@ impl System {
 
     /// Checks that it has what Maelstrom's protocol needs, and nothing that would write to a node's standard output.
     pub fn check_maelstrom(&self) -> Result<(), Mistake> {
-        let names: Vec<&str> = WORKLOADS.iter().map(|workload| workload.name).collect();
-        let has_workload = self.workload.as_deref().is_some_and(|name| names.contains(&name));
+        let has_workload = self.workload.as_deref().is_some_and(|name| WORKLOADS.contains(&name));
         let limits = self.maelstrom.as_ref().map(|options| options.limits).unwrap_or_default();
         let limits_latency = limits.median_latency.or(limits.latency).is_some();
 
@@ -153,7 +152,7 @@ impl System {
                 Err(Mistake::new(&["maelstrom"], "`[maelstrom]` needs `protocol = \"maelstrom\"`"))
             }
             true if !has_workload => {
-                let sentence = format!("a Maelstrom node needs its `workload`, one of {}", names.join(", "));
+                let sentence = format!("a Maelstrom node needs its `workload`, one of {}", WORKLOADS.join(", "));
                 Err(Mistake::new(&["workload", "protocol"], sentence))
             }
             true if !(self.beside.is_empty() && self.logs.is_empty() && self.client.is_empty()) => {

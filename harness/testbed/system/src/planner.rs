@@ -1,4 +1,4 @@
-//! The process of a client program that has the generators and checks of its [plan](grudge_workloads::planned).
+//! The process of a client program that has the generators and checks of its plan.
 
 use std::collections::BTreeMap;
 use std::process::Command;

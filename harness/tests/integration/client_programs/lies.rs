@@ -5,6 +5,7 @@
 //! only if two transactions read and replace the same value.
 
 use grudge::system::System;
+use grudge_testbed::client_binding;
 
 use super::{BEANSTALKD, MONGODB, NATS, OVSDB, PATRONI, RABBITMQ, REDIS, Run, Shipped};
 use crate::binary::turn;
@@ -129,7 +130,7 @@ fn the_table_has_every_workload_of_every_program() {
 
         let shipped = ALL.iter().find(is_tested).unwrap_or_else(|| panic!("the program of {name} meets no liar"));
         let cells = cells(*shipped);
-        for workload in system.clients().binding().workloads() {
+        for workload in client_binding(&system).workloads() {
             assert!(cells.iter().any(|cell| cell.workload == workload), "{name} has no row for {workload}");
         }
     }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use grudge::cluster::{Cluster, ClusterSpec, Node};
 use grudge::fault::{Evidence, Fault, FaultError, InjectedFault, MemberFault, Targets};
 use grudge::system::System;
+use grudge_testbed::client_binding;
 use grudge_workloads::client::{Membership, Target};
 use grudge_workloads::registry;
 use grudge_workloads::workload::Options;
@@ -27,7 +28,7 @@ async fn etcd_cluster(dir: &Path) -> Option<Cluster> {
     }
 
     let options = Options { seed: 1, workers: 1, time: Duration::from_secs(1), ..Options::default() };
-    let workload = registry::find("register", system.clients().binding(), &options).expect("etcd has registers");
+    let workload = registry::find("register", client_binding(&system), &options).expect("etcd has registers");
     let spec = ClusterSpec {
         patience: system.patience,
         system,

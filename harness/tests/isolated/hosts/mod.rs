@@ -20,6 +20,7 @@ use grudge::nemesis::{Backend, FaultScheduler, Step};
 use grudge::run::runner::{Run, RunResult};
 use grudge::spec::require::Require;
 use grudge::system::System;
+use grudge_testbed::client_binding;
 use grudge_workloads::client::{Peer, Target};
 use grudge_workloads::registry;
 use grudge_workloads::workload::Options;
@@ -332,7 +333,7 @@ async fn lost_control() {
 /// Builds a run of the register workload with a partition near its start.
 fn run(lab: &Lab, time: Duration) -> Run {
     let options = Options { seed: 1, workers: 6, rate: Some(100.0), time, ..Options::default() };
-    let workload = registry::find("register", System::named("raft").expect("built in").clients().binding(), &options);
+    let workload = registry::find("register", client_binding(&System::named("raft").expect("built in")), &options);
     let workload = workload.expect("registers are known");
     let peer = |node: &grudge::cluster::Node| Peer { node: node.name.clone(), address: node.client_address };
     let cluster: Arc<[Peer]> = lab.remote.observer().nodes().iter().map(peer).collect();

@@ -13,7 +13,6 @@ use crate::replica::audit::Audit;
 use crate::replica::encoding::encode;
 use crate::replica::request_id::{AppliedRequests, RequestId};
 use crate::replica::{ClientId, Garbage, Input, NodeId, Output, Replica, Time, variant_name};
-use crate::runtime::event_loops;
 use crate::storage::wal::Recovered;
 
 /// A log is replaced by a checkpoint when it has doubled, and has at least this many bytes.
@@ -136,8 +135,9 @@ impl Replica for HttpReplica {
     }
 }
 
+#[cfg(not(test))]
 #[used]
-static EVENT_LOOPS: fn() = event_loops::compile::<HttpReplica>;
+static EVENT_LOOPS: fn() = crate::runtime::event_loops::compile::<HttpReplica>;
 
 impl HttpReplica {
     /// Renders a message of its service as text.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers_invariants::etcd::{Answer, Notice, Request};
+use grudge_checkers_apis::etcd::{Answer, Notice, Request};
 
 use crate::error::RequestError;
 use crate::operations::ClientSession;

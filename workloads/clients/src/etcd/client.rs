@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers_invariants::etcd::{Answer, Notice, Request};
+use grudge_checkers_apis::etcd::{Answer, Notice, Request};
 use grudge_etcd_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use grudge_etcd_api::etcdserverpb::watch_request::RequestUnion;
 use grudge_etcd_api::etcdserverpb::{
@@ -16,7 +16,6 @@ use super::api::{Change, Condition, EtcdApi, KeyValue, LeaseGranted, Put, Span, 
 use super::text::Text;
 use super::transport::{Call, Response, Transport};
 use super::{effect_of, from_wire, to_wire};
-use crate::operation::BAD_REPLY;
 use crate::{Effect, Reads, RequestError, transcript};
 
 impl<T: Transport> EtcdApi for T {
@@ -35,7 +34,7 @@ impl<T: Transport> EtcdApi for T {
         };
 
         let Response::Range(response) = ask(self, Effect::None, Call::Range(request)).await? else {
-            return Err(bad_reply(self, Effect::None));
+            return Err(self.bad_reply(Effect::None));
         };
         transcript::answer(Text(&response));
         Ok((response.kvs.into_iter().map(key_value).collect(), revision(response.header)))
@@ -102,7 +101,7 @@ impl<T: Transport> EtcdApi for T {
         };
 
         let Response::Txn(response) = ask(self, Effect::Write, Call::Txn(request)).await? else {
-            return Err(bad_reply(self, Effect::Write));
+            return Err(self.bad_reply(Effect::Write));
         };
         transcript::answer(format_args!("succeeded={} {}", response.succeeded, Text(&response.header)));
         Ok(Transaction { succeeded: response.succeeded, revision: revision(response.header) })
@@ -111,7 +110,7 @@ impl<T: Transport> EtcdApi for T {
     async fn grant_lease(&mut self, seconds: i64) -> Result<LeaseGranted, RequestError> {
         let call = Call::LeaseGrant(LeaseGrantRequest { ttl: seconds, id: 0 });
         let Response::Lease(_, granted) = ask(self, Effect::None, call).await? else {
-            return Err(bad_reply(self, Effect::None));
+            return Err(self.bad_reply(Effect::None));
         };
         transcript::answer(format_args!("ID={} TTL={}", granted.id, granted.ttl));
         Ok(granted)
@@ -120,7 +119,7 @@ impl<T: Transport> EtcdApi for T {
     async fn renew_lease(&mut self, id: i64) -> Result<i64, RequestError> {
         let call = Call::LeaseKeepAlive(LeaseKeepAliveRequest { id });
         let Response::Lease(_, renewed) = ask(self, Effect::Write, call).await? else {
-            return Err(bad_reply(self, Effect::Write));
+            return Err(self.bad_reply(Effect::Write));
         };
         transcript::answer(format_args!("TTL={}", renewed.ttl));
         Ok(renewed.ttl)
@@ -136,7 +135,7 @@ impl<T: Transport> EtcdApi for T {
 
     async fn members_version(&mut self) -> Result<u64, RequestError> {
         let Response::MembersVersion(version) = ask(self, Effect::None, Call::MemberList).await? else {
-            return Err(bad_reply(self, Effect::None));
+            return Err(self.bad_reply(Effect::None));
         };
         transcript::answer(format_args!("version={version}"));
         Ok(version)
@@ -160,7 +159,7 @@ impl<T: Transport> EtcdApi for T {
             _ => {
                 let call = to_wire::call(request).ok_or_else(|| RequestError::Rejected("unsupported".to_owned()))?;
                 let response = self.unary(effect, call).await?;
-                from_wire::answer(response).ok_or_else(|| bad_reply(self, effect))?
+                from_wire::answer(response).ok_or_else(|| self.bad_reply(effect))?
             }
         };
 
@@ -212,16 +211,10 @@ async fn write<T: Transport>(transport: &mut T, call: Call) -> Result<Option<i64
     let header = match ask(transport, Effect::Write, call).await? {
         Response::Put(response) => response.header,
         Response::Done(header) => header,
-        _ => return Err(bad_reply(transport, Effect::Write)),
+        _ => return Err(transport.bad_reply(Effect::Write)),
     };
     transcript::answer(Text(&header));
     Ok(revision(header))
-}
-
-/// Ends a client that has got the response to another call.
-fn bad_reply<T: Transport>(transport: &mut T, effect: Effect) -> RequestError {
-    transport.hang_up();
-    RequestError::Ambiguous(effect, BAD_REPLY.to_owned())
 }
 
 fn key_value(mvccpb::KeyValue { key, value, create_revision, mod_revision, .. }: mvccpb::KeyValue) -> KeyValue {

@@ -1,8 +1,6 @@
 //! etcd's messages as answers of `etcd-api`.
 
-use grudge_checkers_invariants::etcd::{
-    Answer, Change, Deleted, Executed, Found, KvReply, LeaseState, Notice, Pair, Reply,
-};
+use grudge_checkers_apis::etcd::{Answer, Change, Deleted, Executed, Found, KvReply, LeaseState, Notice, Pair, Reply};
 use grudge_etcd_api::etcdserverpb::response_op::Response as Step;
 use grudge_etcd_api::mvccpb::event::EventType;
 use grudge_etcd_api::{etcdserverpb as wire, mvccpb};

@@ -8,7 +8,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_checkers_invariants::etcd::{AdminRequest, Answer, QueueRequest, Reply};
+use grudge_checkers_apis::etcd::{AdminRequest, Answer, QueueRequest, Reply};
 use grudge_etcd_api::etcdserverpb::cluster_client::ClusterClient;
 use grudge_etcd_api::etcdserverpb::kv_client::KvClient;
 use grudge_etcd_api::etcdserverpb::lease_client::LeaseClient;

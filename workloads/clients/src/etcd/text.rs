@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Formatter, Result};
 
-use grudge_checkers_invariants::etcd;
+use grudge_checkers_apis::etcd;
 use grudge_etcd_api::etcdserverpb::compare::{CompareResult, TargetUnion};
 use grudge_etcd_api::etcdserverpb::request_op::Request;
 use grudge_etcd_api::etcdserverpb::{

@@ -1,6 +1,6 @@
 //! The requests of `etcd-api` as etcd's messages.
 
-use grudge_checkers_invariants::etcd::{
+use grudge_checkers_apis::etcd::{
     Compare, DeleteRange, Field, KvRequest, Operand, Order, Put, Range, Relation, Request, Txn, Watch,
 };
 use grudge_etcd_api::etcdserverpb as wire;

@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
-use grudge_checkers_invariants::etcd::{AdminRequest, Answer, QueueRequest, Reply};
+use grudge_checkers_apis::etcd::{AdminRequest, Answer, QueueRequest, Reply};
 use grudge_etcd_api::etcdserverpb as wire;
 use wire::watch_request::RequestUnion;
 
 use super::api::LeaseGranted;
+use crate::operation::BAD_REPLY;
 use crate::{ClientSession, Effect, RequestError};
 
 /// A call that has one response.
@@ -88,4 +89,10 @@ pub trait Transport: ClientSession<Error = RequestError> {
 
     /// Ends the connection and its renewals.
     fn hang_up(&mut self);
+
+    /// Ends a client that has got the response to another call, and returns the error of its own.
+    fn bad_reply(&mut self, effect: Effect) -> RequestError {
+        self.hang_up();
+        RequestError::Ambiguous(effect, BAD_REPLY.to_owned())
+    }
 }

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use grudge_checkers_invariants::etcd::{
-    AdminRequest, Answer, KvRequest, Notice, QueueRequest, Range, Reply, Request, Span,
-};
+use grudge_checkers_apis::etcd::{AdminRequest, Answer, KvRequest, Notice, QueueRequest, Range, Reply, Request, Span};
 
 use super::api::EtcdApi;
 use crate::operation::{Invocation, Outcome};

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const UNSUPPORTED: &str = "unsupported";
 
 /// The error of a client that could not read an answer.
-pub const BAD_REPLY: &str = grudge_checkers_invariants::recipes::znodes::BAD_REPLY;
+pub const BAD_REPLY: &str = grudge_checkers_apis::znodes::BAD_REPLY;
 /// The error of one that has found a value which nobody could have written.
 pub const STRANGE_VALUE: &str = "strange-value";
 

@@ -5,7 +5,7 @@ use super::findings::{Anomaly, Finding, shown};
 use super::{Evidence, Known};
 use crate::etcd::json::compact;
 use crate::etcd::model::Keys;
-use crate::etcd::queue::waiters;
+use crate::etcd::waiters;
 use crate::etcd::{Answer, Candidacy, Pair, Proclamation, QueueRequest, Refusal, Reply, Request, Turn};
 
 pub(super) fn check<'c>(call: &'c Call<'c>, known: Known<'c>, evidence: &mut Evidence<'c>) {

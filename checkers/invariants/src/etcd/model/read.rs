@@ -2,8 +2,6 @@
 
 use std::cmp::Ordering;
 
-use grudge_checkers_history::shared_sort::SharedSort;
-
 use super::Keys;
 use crate::etcd::{Compare, Field, Found, Operand, Order, Pair, Range, Relation, Revision};
 
@@ -19,7 +17,7 @@ pub(super) fn range(keys: &Keys, request: &Range, seen: &[Pair]) -> Found {
     pairs.retain(|pair| is_within(pair.created, request.min_create, request.max_create));
 
     let place = |pair: &Pair| seen.iter().position(|other| other.key == pair.key).unwrap_or(usize::MAX);
-    pairs.shared_sort_by(|one, other| order(request, one, other).then_with(|| place(one).cmp(&place(other))));
+    pairs.sort_by(|one, other| order(request, one, other).then_with(|| place(one).cmp(&place(other))));
 
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let more = pairs.len() > limit;

@@ -16,11 +16,9 @@
 //!
 //! The number of states is limited, so the check takes O(n) beside the sorting.
 
-mod answer;
 mod call;
 mod model;
 mod neighbours;
-mod request;
 mod search;
 mod sentence;
 mod sessions;
@@ -28,15 +26,12 @@ mod timeline;
 
 use std::collections::BTreeMap;
 
-pub use answer::{Answer, Change, Code, Reply, Stat, WatchEvent};
 use call::Call;
-pub use call::{BAD_REPLY, Batch, Connect, EXPIRED, Granted, Slot, Ticket};
+#[doc(inline)]
+pub use grudge_checkers_apis::znodes::*;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::profile::{OrderUse, Profile};
 use grudge_checkers_history::{History, Operation, Process};
-pub use request::{
-    ANY_VERSION, Create, Grant, Grantee, Life, Permission, RESERVED, Reach, Request, User, WatchLists, WatchType,
-};
 
 use super::outcome::RecipeResult;
 

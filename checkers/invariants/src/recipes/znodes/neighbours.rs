@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::request::Request;
+use grudge_checkers_apis::znodes::Request;
 
 /// A connection at its server.
 #[derive(Clone, Copy)]

@@ -1,7 +1,8 @@
 //! Follows a timeline with all states of the model that fit its replies so far.
 
+use grudge_checkers_apis::znodes::Request;
+
 use super::model::{Mismatch, Model, Stamp};
-use super::request::Request;
 use super::timeline::{Action, Step, Timeline};
 use super::{Stop, sentence};
 

@@ -1,5 +1,6 @@
 //! Counterexamples: one sentence with the request, the answer and what the model expected.
 
+use grudge_checkers_apis::znodes::{Answer, Request, WatchEvent};
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::Operation;
@@ -7,9 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::Stop;
-use super::answer::{Answer, WatchEvent};
 use super::model::{EventMismatch, Mismatch};
-use super::request::Request;
 use super::timeline::{Action, Step, Timeline};
 
 /// The number of earlier operations that a counterexample shows.

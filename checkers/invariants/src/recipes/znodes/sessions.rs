@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use grudge_checkers_apis::znodes::{Connect, EXPIRED, Granted, Request, Ticket};
 use grudge_checkers_history::Operation;
 
-use super::call::{Call, Connect, EXPIRED, Exchange, Granted, Ticket};
-use super::request::Request;
+use super::call::{Call, Exchange};
 use super::{Stop, sentence};
 
 /// A session that a server has opened.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use grudge_checkers_apis::znodes::{Answer, BAD_REPLY, Batch, Connect, Granted, Reply, Request, Slot};
 use grudge_checkers_history::{Operation, Outcome};
 
-use super::answer::{Answer, Reply};
-use super::call::{BAD_REPLY, Batch, Call, Connect, Exchange, Granted, Slot};
+use super::call::{Call, Exchange};
 use super::model::Caller;
 use super::neighbours::{Neighbours, Place};
-use super::request::Request;
 use super::{Stop, sentence};
 
 /// The steps of a tree, with what only their whole list shows.

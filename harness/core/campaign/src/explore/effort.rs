@@ -11,9 +11,6 @@ use super::chance::Chance;
 use super::queue::Lookahead;
 use crate::shrink::attempts::MEASURING_SEEDS;
 
-/// A search has many runs if a short one takes less than this.
-const CHEAP_RUN: Duration = Duration::from_secs(1);
-
 /// The length of a run in recoveries, each an election and a restart, so that it has room for several episodes.
 const RECOVERIES: u32 = 20;
 /// The limits of that length, however fast or slowly its system recovers.
@@ -73,8 +70,7 @@ pub(super) struct Effort {
 
 impl Effort {
     pub(super) fn new(cost: Cost, repeats_exactly: bool) -> Effort {
-        let mut effort =
-            if cost.of_short_run() < CHEAP_RUN { Effort::of_many_runs(cost) } else { Effort::of_few_runs(cost) };
+        let mut effort = if cost.is_low() { Effort::of_many_runs(cost) } else { Effort::of_few_runs(cost) };
 
         // Tests are drawn ahead only so that a search repeats on every machine.
         if !repeats_exactly {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use grudge_lab::World;
+use grudge_testbed::client_binding;
 use grudge_testbed::cluster::Observation;
 use grudge_testbed::cluster::maelstrom::MessageEffect;
 use grudge_testbed::console::exit::Failure;
@@ -210,7 +211,7 @@ impl SearchSpace {
 
         let system = &self.system;
         let promises = |level| system.promises.as_ref().is_none_or(|all| all.reads.iter().any(|it| it.implies(level)));
-        let supported = system.clients().binding().workloads();
+        let supported = client_binding(system).workloads();
         let lacking = system.lacking_extensions(self.request.file.as_deref())?;
 
         let named = self.request.faults.iter().flat_map(|set| self.world.faults(set, &base.system));
@@ -233,7 +234,7 @@ impl SearchSpace {
                 undeclared.push(spec.workload);
             } else if !is_promised {
                 broken.push(spec.workload);
-            } else if is_disturbed || spec.workload_over(system.clients().binding()).is_err() {
+            } else if is_disturbed || spec.workload_over(client_binding(system)).is_err() {
                 unfit.push(spec.workload);
             } else {
                 self.workloads.push(spec.workload);
@@ -622,7 +623,7 @@ impl SearchSpace {
     }
 
     fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {
-        spec.workload_over(self.system.clients().binding()).ok()?;
+        spec.workload_over(client_binding(&self.system)).ok()?;
         Some(spec)
     }
 

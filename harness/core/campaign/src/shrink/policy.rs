@@ -1,8 +1,6 @@
 //! All that differs between one shrinking and another. It follows from what a run costs, from whether it repeats
 //! exactly, and from where the faults of the failed run came from.
 
-use std::time::Duration;
-
 use grudge_lab::Cost;
 use grudge_testbed::spec::TestSpec;
 
@@ -12,8 +10,6 @@ use super::passes::{self, Pass};
 use super::undecided::UndecidedRuns;
 use super::{episodes, omissions};
 
-/// A candidate can have dozens of seeds if a short run takes less than this.
-const CHEAP_RUN: Duration = Duration::from_secs(1);
 /// Where runs repeat exactly, it suffices that a candidate fails with one in so many of its seeds.
 const ENOUGH_ONE_IN: u32 = 4;
 /// The further seeds of a candidate in a search, which has to share its time among all its findings.
@@ -80,7 +76,7 @@ pub(super) enum Confirmation {
 
 impl Policy {
     pub(super) fn new(cost: Cost, repeats_exactly: bool, origin: Origin) -> Policy {
-        let is_cheap = cost.of_short_run() < CHEAP_RUN;
+        let is_cheap = cost.is_low();
 
         match origin {
             Origin::Test { tries } if repeats_exactly => Policy {

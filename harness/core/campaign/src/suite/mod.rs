@@ -42,8 +42,6 @@ use outcome::Expect;
 
 /// Estimated duration of a test without its main phase: starting the cluster, recovery and checking.
 const OVERHEAD: Duration = Duration::from_secs(20);
-/// A test needs no time to be kept for it if a short run takes less than this.
-const NEGLIGIBLE_RUN: Duration = Duration::from_secs(1);
 
 /// One test of a suite, with its seed.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,7 +72,7 @@ impl SuiteTest {
     /// Returns the time that has to be left of a budget for it to start. That errs on the safe side, since a system may
     /// cost far more than is usual.
     pub fn time_needed(&self, cost: Cost) -> Duration {
-        if cost.of_short_run() < NEGLIGIBLE_RUN { Duration::ZERO } else { self.length() }
+        if cost.is_low() { Duration::ZERO } else { self.length() }
     }
 }
 

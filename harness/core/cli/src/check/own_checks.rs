@@ -5,6 +5,7 @@ use std::path::Path;
 use grudge_checkers::history::{Kind, Process};
 use grudge_reports::Results;
 use grudge_run::runner::history_file;
+use grudge_testbed::client_binding;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::store::RunFolder;
 use grudge_workloads::check::check_all;
@@ -24,7 +25,7 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     let results = Results::read(&run).map_err(unreadable)?;
     let history = history_file::read(&run.history()).map_err(unreadable)?;
 
-    let workload = results.spec.workload_over(results.spec.system.description()?.clients().binding())?;
+    let workload = results.spec.workload_over(client_binding(&*results.spec.system.description()?))?;
     let checks = workload.checks.into_iter().map(|check| check.repeating(&results.judgements));
     let mut checks = check_all(checks.collect(), &history);
     let calls = history.events.iter().filter(|event| event.kind == Kind::Invoke && event.process != Process::Nemesis);

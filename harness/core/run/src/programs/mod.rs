@@ -157,12 +157,12 @@ fn run_order(
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 
     store::write(&folder.results(), results.to_json()?.as_bytes())?;
-    Ok(FinishedRun { results, folder })
+    Ok(FinishedRun::new(results, folder))
 }
 
 /// Makes the report of a run that is to be shown. If it has failed, it is run a second time first, to prove that it
 /// repeats and to list the calls before its violation.
-pub fn conclude(FinishedRun { mut results, folder }: FinishedRun) -> Result<FinishedRun, Failure> {
+pub fn conclude(FinishedRun { mut results, folder, .. }: FinishedRun) -> Result<FinishedRun, Failure> {
     if matches!(results.verdict, Verdict::Invalid { .. }) && !interrupt::requested() {
         let end = Duration::try_from_secs_f64(results.moment().unwrap_or(results.seconds)).unwrap_or_default();
         let traced = end.saturating_sub(TRACED_TIME)..end + Duration::from_millis(1);
@@ -180,7 +180,7 @@ pub fn conclude(FinishedRun { mut results, folder }: FinishedRun) -> Result<Fini
         store::write(&folder.results(), results.to_json()?.as_bytes())?;
     }
 
-    Ok(FinishedRun { results: grudge_reports::rewrite(&folder)?, folder })
+    Ok(FinishedRun::new(grudge_reports::rewrite(&folder)?, folder))
 }
 
 /// Runs a simulated run again, exactly as it was, with a new folder below `store`.
@@ -195,7 +195,7 @@ pub fn repeat(recorded: &RunFolder, spec: &TestSpec, store: &Path) -> Result<Fin
     note_repetition(&mut results, difference);
 
     store::write(&again.folder.results(), results.to_json()?.as_bytes())?;
-    Ok(FinishedRun { results: grudge_reports::rewrite(&again.folder)?, folder: again.folder })
+    Ok(FinishedRun::new(grudge_reports::rewrite(&again.folder)?, again.folder))
 }
 
 /// Runs a simulated run again up to a moment, and lets the user look at a node there. Returns true if the tool has

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use grudge_linux::container::Image;
 use grudge_packages::{HealthCheck, ImageName, UnpackedImage};
 
-use super::Launch;
+use super::NodeLaunch;
 use crate::{NO_PORT, Service, System, SystemError, programs};
 
-impl Launch<'_> {
+impl NodeLaunch<'_> {
     /// Returns the command line of the node in that image. As in Kubernetes, `command` replaces the entry point and its
     /// arguments, and `args` only the arguments.
     ///

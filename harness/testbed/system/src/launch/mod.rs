@@ -15,16 +15,16 @@ use super::{BackupProcedure, NodeCall, NodeContext, NodeRequest, System, SystemA
 const FALLBACK_USER: &str = "nobody";
 
 /// The start of one node.
-pub struct Launch<'a> {
+pub struct NodeLaunch<'a> {
     /// The description as it holds for that node.
     system: &'a System,
     node: &'a NodeContext<'a>,
     values: Values<'a>,
 }
 
-impl<'a> Launch<'a> {
-    pub(super) fn of(system: &'a System, node: &'a NodeContext<'a>) -> Launch<'a> {
-        Launch { system, node, values: system.values() }
+impl<'a> NodeLaunch<'a> {
+    pub(super) fn of(system: &'a System, node: &'a NodeContext<'a>) -> NodeLaunch<'a> {
+        NodeLaunch { system, node, values: system.values() }
     }
 
     /// Returns the user under whom the node runs.
@@ -69,14 +69,13 @@ impl<'a> Launch<'a> {
         let is_unset =
             |value: &str| !value.is_empty() && self.system.parameters().fill(value, substitute_plain).is_empty();
         let given = variables.into_iter().filter(|(_, value)| !is_unset(value));
-        given.map(|(name, value)| (name, self.fill(&value, substitute_plain))).collect()
+        given.map(|(name, value)| (name, self.text(&value))).collect()
     }
 
     /// Returns the files that are written before a node's first start.
     #[must_use]
     pub fn files(&self) -> Vec<(PathBuf, String)> {
-        let fill = |text| self.fill(text, substitute_plain);
-        self.system.files.iter().map(|(path, text)| (fill(path).into(), fill(text))).collect()
+        self.system.files.iter().map(|(path, text)| (self.text(path).into(), self.text(text))).collect()
     }
 
     /// Returns the paths of those files that contain a secret.
@@ -87,12 +86,12 @@ impl<'a> Launch<'a> {
                 .fill(&text.replace("{later}", &self.system.later), substitute_plain)
                 .contains("{env:")
         });
-        secret.map(|(path, _)| self.fill(path, substitute_plain).into()).collect()
+        secret.map(|(path, _)| self.text(path).into()).collect()
     }
 
     /// Returns the files and folders to which a node writes logs.
     pub fn log_files(&self) -> Vec<PathBuf> {
-        self.system.logs.iter().map(|path| self.node.home.join(self.fill(path, substitute_plain))).collect()
+        self.system.logs.iter().map(|path| self.node.home.join(self.text(path))).collect()
     }
 
     /// Replaces the placeholders of the node in a call.

@@ -176,7 +176,6 @@ pub fn start<R: Replica>(options: DriverOptions, config: R::Config) -> Result<Dr
 ///
 /// # Errors
 /// See [`StartError`].
-// Other crates then use the copy of `event_loops::compile` instead of compiling their own.
 #[inline(never)]
 pub fn start_process<R: Replica>(
     options: DriverOptions,

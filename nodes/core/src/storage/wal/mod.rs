@@ -87,6 +87,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wal<T> {
     ///
     /// # Errors
     /// See [`WalError`].
+    #[inline(never)]
     pub fn open_apart(dir: &Path, segments: &Path) -> Result<(Self, Recovered<T>), WalError> {
         let create = |dir| {
             let created = std::fs::create_dir_all(dir).and_then(|()| std::fs::canonicalize(dir));

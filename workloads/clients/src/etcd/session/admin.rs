@@ -1,6 +1,6 @@
 //! The requests of `etcd-api` to the services Cluster and Maintenance.
 
-use grudge_checkers_invariants::etcd::{AdminRequest, KvHash, Member, Reply};
+use grudge_checkers_apis::etcd::{AdminRequest, KvHash, Member, Reply};
 use grudge_etcd_api::etcdserverpb as wire;
 
 use super::Session;

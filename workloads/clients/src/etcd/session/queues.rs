@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers_invariants::etcd::{Answer, Candidacy, QueueRequest, Reply, Turn};
+use grudge_checkers_apis::etcd::{Answer, Candidacy, QueueRequest, Reply, Turn};
 use grudge_etcd_api::etcdserverpb::ResponseHeader;
 use grudge_etcd_api::mvccpb::KeyValue;
 use http::uri::PathAndQuery;

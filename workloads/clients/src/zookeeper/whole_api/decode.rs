@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Buf, Bytes};
-use grudge_checkers_invariants::recipes::znodes::{
+use grudge_checkers_apis::znodes::{
     Answer, Change, Code, Grant, Granted, Grantee, Request, Stat, Ticket, User, WatchEvent,
 };
 

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, BytesMut};
-use grudge_checkers_invariants::recipes::znodes::{Connect, Create, Grant, Grantee, Life, Request, User};
+use grudge_checkers_apis::znodes::{Connect, Create, Grant, Grantee, Life, Request, User};
 
 use crate::zookeeper::wire::{self, SessionTicket, op, put_buffer};
 

@@ -11,7 +11,7 @@ mod sockets;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
-use grudge_checkers_invariants::recipes::znodes::{Batch, Connect, EXPIRED, Reply, Request, Slot};
+use grudge_checkers_apis::znodes::{Batch, Connect, EXPIRED, Reply, Request, Slot};
 use serde::Deserialize;
 use serde_json::json;
 pub(super) use sockets::Sockets;

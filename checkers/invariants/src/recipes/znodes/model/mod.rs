@@ -20,9 +20,7 @@ pub(super) use watches::EventMismatch;
 use watches::Watches;
 use writes::{Edit, Writer};
 
-use super::answer::{Answer, Reply};
-use super::call::Slot;
-use super::request::Request;
+use grudge_checkers_apis::znodes::{Answer, Reply, Request, Slot};
 
 /// The znodes of one key, and the connections that use them.
 #[derive(Clone, Default, PartialEq, Eq)]

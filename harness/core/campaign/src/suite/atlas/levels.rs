@@ -6,6 +6,7 @@ use grudge_checkers::history::History;
 use grudge_checkers::ladder::{Ladder, Level};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::verdict::Verdict;
+use grudge_testbed::client_binding;
 use grudge_testbed::system::{Promise, System};
 use serde::Serialize;
 
@@ -45,7 +46,7 @@ pub(super) fn has_promises(workload: &str) -> bool {
 
 /// Returns true if the reads of this workload are other ones than the system's ordinary reads.
 pub(super) fn reads_locally(system: &System, workload: &str) -> bool {
-    LOCAL_WORKLOADS.contains(&workload) && system.clients().binding().workloads().contains(&LOCAL_WORKLOADS[0])
+    LOCAL_WORKLOADS.contains(&workload) && client_binding(system).workloads().contains(&LOCAL_WORKLOADS[0])
 }
 
 /// A history that breaks a level.

@@ -1,6 +1,7 @@
 //! The search for counterexamples in simulation. One run that keeps a level says little, so each row gets many.
 
 use grudge_lab::{Budget, Lab};
+use grudge_testbed::client_binding;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::TestSpec;
@@ -20,7 +21,7 @@ fn workloads(system: &System, workload: &str) -> [&'static str; 2] {
         return ["register-local", "register-eventual"];
     }
 
-    let has_second = system.clients().binding().workloads().contains(&"register-eventual");
+    let has_second = client_binding(system).workloads().contains(&"register-eventual");
     if has_second && !reads_locally(system, "register-eventual") {
         ["register", "register-eventual"]
     } else {
@@ -96,7 +97,7 @@ mod tests {
     fn every_replica_supports_the_workloads_of_its_search() {
         for system in replicas_with_promises() {
             for workload in workloads(&system, "register") {
-                assert!(system.clients().binding().workloads().contains(&workload), "{}: {workload}", system.name);
+                assert!(client_binding(&system).workloads().contains(&workload), "{}: {workload}", system.name);
             }
         }
     }

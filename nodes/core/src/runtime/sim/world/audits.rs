@@ -68,6 +68,7 @@ impl<R: Replica> World<R> {
         }
     }
 
+    #[inline(never)]
     fn audit(&mut self) {
         // A user's invariants may be assertions.
         match catch_unwind(AssertUnwindSafe(|| self.with_cluster(R::audit))) {
@@ -139,6 +140,7 @@ impl<R: Replica> World<R> {
     }
 
     /// Drops the news so far, and runs until there is more.
+    #[inline(never)]
     fn run_unobserved(&mut self, limit: Time) -> Result<(), Violation> {
         self.arrivals.clear();
         self.notices.clear();

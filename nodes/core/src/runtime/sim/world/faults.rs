@@ -60,6 +60,7 @@ impl<R: Replica> World<R> {
 
     /// Restarts a node from its disk. Has no effect if it is running, or broke an invariant of its own. If its log
     /// cannot be read it stays down, see [`death`](World::death).
+    #[inline(never)]
     pub fn restart(&mut self, node: NodeId) {
         let at = self.index(node);
         if self.nodes[at].process.is_some() || self.nodes[at].death == Some(Death::Broken) {
@@ -134,6 +135,7 @@ impl<R: Replica> World<R> {
     }
 
     /// Ends the current incarnation of a node.
+    #[inline(never)]
     pub(super) fn die(&mut self, at: usize, death: Death) {
         let id = self.nodes[at].id;
         self.trace.note(self.now, Some(id), || TraceLine::Died(death));
@@ -176,6 +178,7 @@ impl<R: Replica> World<R> {
 
     /// Resumes a process that was paused or halted at a failpoint. The waiting inputs of one connection keep their
     /// order, but those of different connections are interleaved at random, as a process polls its sockets one by one.
+    #[inline(never)]
     pub fn resume(&mut self, node: NodeId) {
         let at = self.index(node);
         let Some(process) = &mut self.nodes[at].process else { return };

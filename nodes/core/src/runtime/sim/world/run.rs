@@ -21,7 +21,6 @@ impl<R: Replica> World<R> {
     ///
     /// # Errors
     /// The first violation of an invariant, if violations end the run. All later calls return it, too.
-    // Other crates then use the copy of `event_loops::compile` instead of compiling their own.
     #[inline(never)]
     pub fn run_until_news(&mut self, limit: Time) -> Result<(), Violation> {
         self.run_to(limit, |world| !world.arrivals.is_empty() || !world.notices.is_empty() || world.activity.has_news)
@@ -68,6 +67,7 @@ impl<R: Replica> World<R> {
         Ok(())
     }
 
+    #[inline(never)]
     fn advance(&mut self) {
         if let Some((at, what)) = self.events.pop() {
             self.now = self.now.max(at);

@@ -32,6 +32,7 @@ impl<R: Replica> World<R> {
     }
 
     /// Lets a process handle the inputs that it has time for.
+    #[inline(never)]
     pub(super) fn work(&mut self, at: usize) {
         while let Some(process) = self.nodes[at].process.as_mut().filter(|process| process.stopped.is_none())
             && let Some(what) = process.processor.next(self.now, process.outbox.len())
@@ -166,6 +167,7 @@ impl<R: Replica> World<R> {
     }
 
     /// Releases the outputs that no longer wait for a write, up to an armed failpoint.
+    #[inline(never)]
     pub(super) fn release(&mut self, at: usize) {
         while let Some(ready) = self.nodes[at].process.as_mut().and_then(|process| process.outbox.pop()) {
             self.emit(at, ready);
