@@ -218,6 +218,8 @@ python:
 	@.ci/need "python3 -c 'import ensurepip'" python3-venv
 	@test -x target/python/bin/pip || python3 -m venv target/python
 	@target/python/bin/pip install --quiet --no-compile --disable-pip-version-check -r .ci/requirements.txt
+# Many tests import these, and may not write Python's caches themselves. Compiling all that is installed takes far longer.
+	@PYTHONDONTWRITEBYTECODE= target/python/bin/python -c 'import consul, duckdb, kazoo.client, pandas, playwright.sync_api, pytest, redis'
 
 test-setup: nextest iptables python
 	@.ci/need ip iproute2

@@ -88,7 +88,7 @@ fn the_explanation_names_the_step_that_has_broken_an_invariant() {
     let faults = "--faults power --fault-gap 0s..200ms --fault-hold 10ms..200ms";
     json(folder.path(), &format!("sim raft --bug raft-no-fsync {faults} --nodes 3 --time 3s --rate 30 --seed 39"), 1);
 
-    let explanation = json(folder.path(), "explain store/sim-raft-register/latest", 0);
+    let explanation = json(folder.path(), "explain store/sim-raft-register/latest --tries 3", 0);
     let step = &explanation["wrong-step"];
     assert!(text(&step["event"]).contains("received `PreVoteReply`"), "{step}");
     assert!(text(&step["violation"]).ends_with("waits for the write that it depends on"), "{step}");

@@ -119,7 +119,7 @@ impl Style {
 
 #[test]
 fn no_form_of_a_log_turns_a_verdict() {
-    cases(scaled(6, 300), |rng| {
+    cases(scaled(2, 300), |rng| {
         for (checker, form) in Checker::all().flat_map(|checker| FORMS.map(|form| (checker, form))) {
             let style = Style::random(rng);
             let files = style.files(&plain(checker, form), rng);

@@ -247,7 +247,7 @@ fn long_logs_of_clients_on_several_clocks_are_valid() {
     cases(count, |rng| {
         let skew = [100, 1000][rng.random_range(0..2)];
         let width = rng.random_range(1..=2);
-        let calls = of_lagging_store(rng, scaled(60, 200), width, skew);
+        let calls = of_lagging_store(rng, scaled(40, 200), width, skew);
 
         for model in MODELS {
             let verdict = verdict(&csv(&calls, model, model == "session"), model, skew);

@@ -34,7 +34,8 @@ fn a_sweep_returns_a_run_of_each_failure() -> Result<(), Error> {
 #[test]
 fn a_search_returns_its_defect_with_a_small_test() -> Result<(), Error> {
     let store = TempDir::new()?;
-    let search = grudge::explore(in_store(&store, &format!("{STALE_READS} --seed 1 --until-failure --budget 5m")))?;
+    let line = format!("{STALE_READS} --time 8s --rate 20 --seed 1 --until-failure --budget 5m");
+    let search = grudge::explore(in_store(&store, &line))?;
     assert_has_violation(&search);
 
     let small = search.failures[0].small_test.as_ref().expect("there was time to shrink");

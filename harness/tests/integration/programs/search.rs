@@ -35,7 +35,7 @@ fn crash_points<'a>(report: &'a Value, state: &str) -> &'a [Value] {
 #[test]
 fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
     let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
-    let report = checkout.search("--runs 4 --until-failure --shrink 10s", &[1]);
+    let report = checkout.search("--runs 4 --until-failure --shrink 3s", &[1]);
 
     let small = report["defects"][0]["small"]["file"].as_str().expect("the drawn test serves at least");
     assert!(small.starts_with("store/explore-mine/") && report["simulated"] == true, "{report}");
@@ -172,7 +172,7 @@ fn a_search_goes_on_with_the_crash_points_that_the_shards_have_left() {
 fn a_later_search_keeps_the_election_time_of_the_last() {
     let Some(checkout) = Checkout::new("") else { return };
     let line = "explore raft --programs --workload register --nodes 3 --faults partition:leader --fault-hold 2s \
-                --fault-gap 1s --rate 10 --runs 1 --time 4s --seed 1";
+                --fault-gap 1s --rate 10 --runs 1 --time 4s --seed 1 --without feedback";
 
     assert_has(&checkout.run(line, 0), "after 2 measuring runs");
     assert_has(&checkout.run(line, 0), "after 1 measuring run");

@@ -59,7 +59,7 @@ pub struct TriedWorkload {
 }
 
 impl<'a> Trial<'a> {
-    /// Performs the operations, and checks their history. The future is boxed as that of [`Run::execute`](super::Run::execute) is.
+    /// Performs the operations, and checks their history.
     ///
     /// # Errors
     /// The harness failed; this says nothing about the system.
