@@ -15,11 +15,11 @@ use grudge_checkers_invariants::recipes::Recipe;
 use grudge_checkers_invariants::{counter, holders, ids, lease, pairs, session, set};
 use grudge_checkers_linearizability::model::{Named, Parameters};
 use grudge_checkers_linearizability::verify::Proof;
-use grudge_checkers_transactions::{self as transactions, Promise};
 
 use crate::gate::{Canonical, Criterion, Pass};
 use crate::ladder::{self, Level};
 use crate::online::{Reads, Watch};
+use crate::transactions::{self, Promise};
 
 /// A check of histories, by its name on a command line. The [`gate`](crate::gate) applies it to a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

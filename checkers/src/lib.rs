@@ -8,6 +8,7 @@ pub mod ladder;
 pub mod log_check;
 pub mod online;
 pub mod timeline;
+pub mod transactions;
 
 #[doc(inline)]
 pub use grudge_checkers_core::{diagnosis, judgement, mentions, verdict};
@@ -37,14 +38,3 @@ pub use grudge_checkers_invariants::{counter, holders, ids, integrity, jepsen, l
 pub use grudge_checkers_linearizability::verify;
 #[doc(inline)]
 pub use grudge_checkers_linearizability::{graph, linearizability, model};
-/// The isolation of transactions.
-///
-/// ```
-/// use grudge_checkers::transactions::{Isolation, Promise};
-///
-/// let promise: Promise = "list-append:snapshot-isolation".parse().unwrap();
-/// assert_eq!(promise.level, Isolation::SnapshotIsolation);
-/// assert_eq!(promise.name(), "list-append:snapshot-isolation");
-/// ```
-#[doc(inline)]
-pub use grudge_checkers_transactions as transactions;

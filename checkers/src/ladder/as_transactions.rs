@@ -7,11 +7,11 @@ use grudge_checkers_core::judgement::judge_all;
 use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::{Event, History, Kind};
-use grudge_checkers_transactions::{self as transactions, Isolation, Promise};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
 use super::record::{CallEvent, RegisterRecord};
+use crate::transactions::{self, Isolation, Promise};
 
 /// Decides sequential consistency; none if the translation would change the question, or it stays open.
 pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option<Verdict> {

@@ -1,30 +1,7 @@
-//! Infers isolation anomalies from histories of transactions (Kingsbury and Alvaro, "Elle: inferring isolation
-//! anomalies from experimental observations", 2020; the anomalies are those of Adya, "Weak consistency", 1999).
+//! Infers isolation anomalies from histories of transactions.
 //!
-//! An operation is a transaction, and its `value` a list of micro-operations; `f` makes no difference.
-//!
-//! | micro-operation | lists | registers |
-//! |---|---|---|
-//! | write | `["append", key, element]` | `["w", key, value]` |
-//! | read, as called | `["r", key, null]` | `["r", key, null]` |
-//! | read, as answered | `["r", key, [elements]]`; `null` is the empty list | `["r", key, value]`; `null` is nothing |
-//!
-//! An `ok` transaction committed, and its reads count; a `fail` did not commit. An indeterminate one (`info`) counts as
-//! committed if one of its writes was read. Each element or value is written once per key: if one is written twice, the
-//! key cannot be checked and the verdict is `unknown`, except with few registers, where all orders are tried.
-//!
-//! The reads imply write-write, write-read and read-write dependencies; process order and real-time order are added. A
-//! cycle of some of these, or a read that no order explains, is an anomaly and rules out every level that forbids it.
-//!
-//! A level may be violated without an anomaly: reads do not show the order of writes to a register, nor that of appends
-//! that no read returned. The constraints that the level puts on that order are then propagated, and a search decides
-//! the rest. So `valid` means that some order explains the history, and `unknown` that none was found within the limits
-//! of time and memory.
-//!
-//! The search for anomalies takes time linear in the history, all reads included, and memory for each transaction,
-//! micro-operation and list, but not for each read of a list. The levels up to causal consistency cost the same, causal
-//! itself times the number of processes. The others are NP-complete (Papadimitriou, "The serializability of concurrent
-//! database updates", 1979), but histories of real systems are mostly decided at once.
+//! This crate is a part of `grudge-checkers`, whose module `transactions` explains it and exports all that is meant for
+//! users.
 
 mod collector;
 mod components;
@@ -44,7 +21,6 @@ mod promise;
 mod reach;
 mod registers;
 mod render;
-mod repeated;
 mod report;
 mod schedule;
 mod sessions;
@@ -67,7 +43,7 @@ use decide::Decision;
 use dependencies::GraphBuilder;
 use explain_dependency::TxnExplainer;
 use facts::Facts;
-use grudge_checkers_core::diagnosis::{AnomalyName, Diagnosis};
+use grudge_checkers_core::diagnosis::AnomalyName;
 use grudge_checkers_core::judgement::{Checking, Decider, Judgement, Linearization};
 use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::transactions::{anomaly, isolation, kind};
@@ -83,28 +59,27 @@ use rayon::prelude::*;
 pub use report::{Analysis, Cycle, Finding, Shown, Step};
 use solver::SolverLimits;
 #[doc(hidden)]
-pub use strongest::diagnose;
+pub use strongest::diagnose_with;
 #[doc(hidden)]
 pub use timestamps::TimestampMonitor;
 use txn_store::{Key, Txn, TxnStore, number};
 use write_index::{KeyIndex, happened};
 
-/// Begins a check that takes the history event by event.
-#[must_use]
-pub fn begin(promise: Promise) -> Box<dyn Checking> {
-    begin_within(promise, &Limits::default())
-}
+/// Judges transactions on so many registers whose dependencies are unclear, if it can.
+#[doc(hidden)]
+pub type LastResort = fn(Promise, registers: usize, &dyn Tape, &Limits) -> Option<Judgement>;
 
-/// The same as [`begin`] with these limits for a search, should one be necessary.
+/// Begins a check that takes the history event by event.
+#[doc(hidden)]
 #[must_use]
-pub fn begin_within(promise: Promise, limits: &Limits) -> Box<dyn Checking> {
+pub fn begin_with(promise: Promise, limits: &Limits, last_resort: LastResort) -> Box<dyn Checking> {
     if promise.is_decided_by_timestamps() {
         return Box::new(timestamps::TimestampChecker::new(promise));
     }
-    Box::new(TransactionChecker { promise, limits: *limits, collector: TxnCollector::new(promise.kind) })
+    Box::new(TransactionChecker { promise, limits: *limits, last_resort, collector: TxnCollector::new(promise.kind) })
 }
 
-/// Finds all anomalies of a history, whichever level was promised. A level may be violated without one: see [`begin`].
+/// Finds all anomalies of a history, whichever level was promised. A level may be violated without one.
 pub fn analyse(tape: &dyn Tape, promise: Promise) -> Analysis {
     let mut collector = TxnCollector::new(promise.kind);
     let played = tape.play(&mut |event| collector.push(event));
@@ -114,16 +89,10 @@ pub fn analyse(tape: &dyn Tape, promise: Promise) -> Analysis {
     analysis
 }
 
-/// Checks a promise. The notes name the strongest level that holds, and the anomaly that breaks the next. Each other
-/// level than the promised one gets an eighth of the time.
-pub fn check_with_strongest(tape: &dyn Tape, promise: Promise, limits: &Limits) -> (Verdict, Vec<String>) {
-    let Diagnosis { verdict, notes, .. } = diagnose(tape, promise, limits);
-    (verdict, notes)
-}
-
 struct TransactionChecker {
     promise: Promise,
     limits: Limits,
+    last_resort: LastResort,
     collector: TxnCollector,
 }
 
@@ -138,7 +107,7 @@ impl Checking for TransactionChecker {
     }
 
     fn finish_with_name(self: Box<Self>, tape: &dyn Tape) -> (Judgement, Option<AnomalyName>) {
-        let TransactionChecker { promise, limits, collector } = *self;
+        let TransactionChecker { promise, limits, last_resort, collector } = *self;
         let lacks_times = collector.store.lacks_times;
         let keys = collector.store.keys();
 
@@ -146,13 +115,12 @@ impl Checking for TransactionChecker {
         let checkable = if lacks_times { promise.without_times() } else { promise };
         let analysis = conclude(collector, checkable, Some(&limits), None, tape);
 
-        // Values that were written twice leave the dependencies unclear. With few registers, all orders can be tried.
+        // Values that were written twice leave the dependencies unclear.
         let is_unclear = !analysis.unclear.is_empty() && analysis.against(checkable.level).is_none();
         if is_unclear
             && !lacks_times
             && promise.kind == Kind::RwRegister
-            && keys <= repeated::MAX_REGISTERS
-            && let Some(decided) = repeated::decide(promise, tape, &limits)
+            && let Some(decided) = last_resort(promise, keys, tape, &limits)
         {
             return (decided, None);
         }

@@ -6,7 +6,7 @@ use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::Tape;
 
-use super::{Isolation, Promise, analyse, begin_within};
+use super::{Isolation, LastResort, Promise, analyse, begin_with};
 
 /// The levels that are tried, in this order. Real time leaves the search the least choice, so a level with it is
 /// decided faster than the same one without.
@@ -23,10 +23,10 @@ const LADDER: [Isolation; 8] = [
 
 /// Checks a promise. The notes name the strongest level that holds, and the anomaly that breaks the next. Each other
 /// level than the promised one gets an eighth of the time.
-pub fn diagnose(tape: &dyn Tape, promise: Promise, limits: &Limits) -> Diagnosis {
+pub fn diagnose_with(tape: &dyn Tape, promise: Promise, limits: &Limits, last_resort: LastResort) -> Diagnosis {
     let check = |level| {
         let limits = if level == promise.level { *limits } else { Limits { time: limits.time / 8, ..*limits } };
-        judge_all(begin_within(Promise { level, ..promise }, &limits), tape).verdict
+        judge_all(begin_with(Promise { level, ..promise }, &limits, last_resort), tape).verdict
     };
 
     let analysis = analyse(tape, promise);

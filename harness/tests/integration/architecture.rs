@@ -35,6 +35,7 @@ const PERMITTED: &[(&str, &[&str])] = &[
     ("checkers/apis", &[]),
     ("checkers/invariants", &["checkers/history", "checkers/core", "checkers/apis"]),
     ("checkers/linearizability", &["checkers/history", "checkers/core"]),
+    ("checkers/transactions", &["checkers/history", "checkers/core"]),
     ("checkers", &["checkers"]),
     ("nodes/core", &[]),
     ("nodes/catalog", &["nodes/core"]),

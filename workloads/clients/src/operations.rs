@@ -157,6 +157,9 @@ impl<S: RealSession> Client for SessionClient<S> {
 
         // The operations release what they hold first, since that needs the session.
         self.operations.close(&mut self.session).await;
+
+        // That may have used up the time, and a session that is not closed keeps its locks until it expires.
+        self.session.begin();
         self.session.close().await;
     }
 }

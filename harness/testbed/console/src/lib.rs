@@ -8,6 +8,7 @@ pub mod interrupt;
 pub mod logging;
 pub mod names;
 pub mod program;
+pub mod secret_mask;
 pub mod simulated;
 pub mod status;
 pub mod stop;

@@ -99,7 +99,7 @@ impl TimeAxis<'_> {
     }
 
     pub(super) fn contains(&self, second: f64) -> bool {
-        (self.span.start..=self.span.end).contains(&second)
+        self.span.start <= second && second <= self.span.end
     }
 
     /// Returns the left edge and the width of a period, if any of it is shown.

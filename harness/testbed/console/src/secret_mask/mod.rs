@@ -29,7 +29,7 @@ impl fmt::Debug for SecretMask {
 
 impl SecretMask {
     /// Lets `placeholder` stand for `secret`.
-    pub(super) fn add(&mut self, secret: &str, placeholder: &str) {
+    pub fn add(&mut self, secret: &str, placeholder: &str) {
         // A log may have it as a string of JSON, and an answer is shown with single spaces.
         let json = serde_json::Value::from(secret).to_string();
         let spaced = secret.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -61,7 +61,7 @@ impl SecretMask {
     }
 
     /// Masks a text of a system's file, and leaves its placeholders whole: a password may be `data`.
-    pub(super) fn apply_to_template(&self, text: &str) -> String {
+    pub fn apply_to_template(&self, text: &str) -> String {
         self.0.iter().fold(text.to_owned(), |text, masked| masked.replace_outside_placeholders(&text))
     }
 }

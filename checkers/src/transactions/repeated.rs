@@ -15,13 +15,18 @@ use serde_json::{Map, Value};
 use super::{Isolation, Promise};
 
 /// Maximum number of registers, since the search stores all of them in each state.
-pub(super) const MAX_REGISTERS: usize = 100;
+const MAX_REGISTERS: usize = 100;
 
 /// Bytes per state besides its text, which is stored twice.
 const STATE_BYTES: usize = 200;
 
-/// Checks transactions with repeated values; none if the result does not decide the promised level.
-pub(super) fn decide(promise: Promise, tape: &dyn Tape, limits: &Limits) -> Option<Judgement> {
+/// Checks transactions with repeated values; none if there are too many registers, or the result does not decide the
+/// promised level.
+pub(super) fn decide(promise: Promise, registers: usize, tape: &dyn Tape, limits: &Limits) -> Option<Judgement> {
+    if registers > MAX_REGISTERS {
+        return None;
+    }
+
     let spent = AtomicUsize::new(0);
     let memory = limits.memory;
 
