@@ -1,4 +1,4 @@
-# make demo        installs what is missing, builds, and breaks a five-node cluster for half a minute
+# make demo        installs what is missing, builds, breaks a five-node cluster for half a minute, and catches a planted bug
 # make quick       the loop of a contributor: formatting, and the short tests of the crates that have changed,
 #                  or of those in a folder: CRATE=nodes/raft
 # make test        the tests that decide if a change may land; installs what they need first.
@@ -49,13 +49,20 @@ demo build install package: export GRUDGE_COMMIT := $(shell git describe --alway
 GRUDGE := target/release/grudge
 # Not optimized, and without the features that the demo does not need.
 DEMO_GRUDGE := target/demo/grudge-core
-DEMO := test zab --workload lock --faults partition,pause,kill --nodes 5 --time 30s
+COMMA := ,
+# Clocks can be changed only on x86-64.
+DEMO_FAULTS := partition,pause,kill$(if $(filter x86_64,$(shell uname -m)),$(COMMA)clock)
+DEMO := test zab --workload lock --faults $(DEMO_FAULTS) --nodes 5 --time 30s
+# A seed fixes a simulation, so this bug is caught every time.
+DEMO_BUG := sim harness/planted/zab-snap-memory/test.toml
 
 .PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
-	cargo build --profile demo --locked -p grudge-core --features zab
+	cargo build --profile demo --locked -p grudge-core --features zab,clocks
 	./$(DEMO_GRUDGE) $(DEMO)
+	@echo; echo "Those nodes were correct. The same code with a planted bug, in simulation:"; echo
+	@./$(DEMO_GRUDGE) $(DEMO_BUG) || test $$? = 1
 
 bench: bench-simulator bench-checkers bench-clock bench-disk
 
@@ -312,7 +319,7 @@ alone: cargo
 # What a user's crate and the demo compile.
 lean: cargo
 	cargo clippy -p grudge-core --profile test --locked -- -D warnings
-	cargo clippy -p grudge-core --features zab --profile test --locked -- -D warnings
+	cargo clippy -p grudge-core --features zab,clocks --profile test --locked -- -D warnings
 	cargo clippy -p grudge --no-default-features --profile test --locked -- -D warnings
 
 doc: cargo

@@ -78,10 +78,22 @@ pub fn explained(witness: &Witness, checker: Option<Checker>) -> String {
 /// Draws what [`explained`] does, and these bands behind it.
 #[must_use]
 pub fn with_bands(witness: &Witness, checker: Option<Checker>, bands: &[Band]) -> String {
+    with_wrong_answer(witness, checker, bands, None)
+}
+
+/// Draws what [`with_bands`] does. If that would mark no operation, it marks the one that ends with the event of this
+/// index.
+#[must_use]
+pub fn with_wrong_answer(witness: &Witness, checker: Option<Checker>, bands: &[Band], wrong: Option<u64>) -> String {
     let checker = checker.filter(|checker| matches!(checker, Checker::Linearizable(_)));
-    let repairs =
+    let mut repairs =
         checker.map(|checker| Repairs::of(&witness.events.iter().cloned().collect(), checker)).unwrap_or_default();
     let (names, bars) = bars(&witness.events);
+    if repairs.misfit.is_none() && bars.iter().all(|bar| bar.gap.is_none()) {
+        let is_wrong = |bar: &&Bar<'_>| bar.end.is_some_and(|(_, end)| Some(end.index) == wrong);
+        repairs.misfit = bars.iter().find(is_wrong).map(|bar| bar.call);
+    }
+
     let left = MARGIN + LETTER * (names.iter().map(|name| name.chars().count()).max().unwrap_or(0) + 2);
     let mut drawing = Drawing {
         events: &witness.events,

@@ -9,7 +9,7 @@ inputs:
   suite:
     description: The file of a suite to run.
   shard:
-    description: The share of the suite that this job runs, such as 2/4. Another job merges the shards.
+    description: The share of the suite and the search that this job runs, such as 2/4. Another job merges the shards.
   merge:
     description: With `true`, this job joins the shards that other jobs have run.
   explore:
@@ -28,15 +28,32 @@ runs:
         SHA256: ${{ inputs.sha256 }}
       run: '"$GITHUB_ACTION_PATH/install.sh"'
 
-    # Each night adds the results of its suite and the corpus of its search to those of the night before.
+    # Each night adds the results of its suite and the corpus of its search to those of the night before. The jobs of a
+    # matrix differ by their index.
     - uses: actions/cache/restore@v6
       if: inputs.shard == ''
       with:
         path: |
           store/suite-*/2*/suite.json
           store/explore-*/corpus*
-        key: grudge-${{ github.workflow }}-${{ github.job }}-${{ github.run_id }}-${{ github.run_attempt }}
-        restore-keys: grudge-${{ github.workflow }}-${{ github.job }}-
+        key: grudge-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_id }}-${{ github.run_attempt }}
+        restore-keys: grudge-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-
+
+    # A shard keeps only its corpus, since the job that merges the shards compares the nights of the suite.
+    - uses: actions/cache/restore@v6
+      if: inputs.shard != '' && inputs.explore != ''
+      with:
+        path: store/explore-*/corpus*
+        key: grudge-shard-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_id }}-${{ github.run_attempt }}
+        restore-keys: grudge-shard-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-
+
+    # That job has also gathered the corpora of all shards of the night before.
+    - uses: actions/cache/restore@v6
+      if: inputs.shard != '' && inputs.explore != ''
+      with:
+        path: grudge-corpora
+        key: grudge-corpora-${{ github.workflow }}-${{ github.run_id }}
+        restore-keys: grudge-corpora-${{ github.workflow }}-
 
     - uses: actions/download-artifact@v8
       if: inputs.merge == 'true'
@@ -60,7 +77,19 @@ runs:
         path: |
           store/suite-*/2*/suite.json
           store/explore-*/corpus*
-        key: grudge-${{ github.workflow }}-${{ github.job }}-${{ github.run_id }}-${{ github.run_attempt }}
+        key: grudge-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_id }}-${{ github.run_attempt }}
+
+    - uses: actions/cache/save@v6
+      if: always() && inputs.shard != '' && inputs.explore != ''
+      with:
+        path: store/explore-*/corpus*
+        key: grudge-shard-${{ github.workflow }}-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_id }}-${{ github.run_attempt }}
+
+    - uses: actions/cache/save@v6
+      if: always() && inputs.merge == 'true' && hashFiles('grudge-corpora/**') != ''
+      with:
+        path: grudge-corpora
+        key: grudge-corpora-${{ github.workflow }}-${{ github.run_id }}-${{ github.run_attempt }}-${{ github.job }}
 
     # The name has the attempt, so that a shard that is run again does not replace its violation.
     - uses: actions/upload-artifact@v7

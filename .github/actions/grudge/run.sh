@@ -24,7 +24,18 @@ elif [[ -n $SUITE ]]; then
   run suite "$SUITE" --seed "$GITHUB_RUN_NUMBER" --against store --summary "$GITHUB_STEP_SUMMARY"
 fi
 
-if [[ $MERGE == true ]]; then
+# The corpora of tonight's shards are gathered for those of the next night, each in a store of its own.
+gathered=0
+if [[ $MERGE == true && -d shards ]]; then
+  while IFS= read -r -d '' corpus; do
+    gathered=$((gathered + 1))
+    folder=grudge-corpora/$gathered/$(basename "$(dirname "$corpus")")
+    mkdir --parents "$folder" && cp "$corpus" "$folder"
+  done < <(find shards -maxdepth 3 -path '*/explore-*/corpus-*.json' -print0)
+fi
+
+# Shards that have only searched leave no suite to merge.
+if [[ $MERGE == true ]] && { ((gathered == 0)) || [[ -n $(find shards -name 'suite-*' -print -quit) ]]; }; then
   scratch=$(mktemp --directory)
   run suite merge shards --against store --summary "$scratch/summary.md"
 
@@ -37,7 +48,9 @@ if [[ $MERGE == true ]]; then
 fi
 
 if [[ -n $EXPLORE ]]; then
-  run explore "$EXPLORE" --budget "$EXPLORE_BUDGET" ${SHARD:+--shard "$SHARD"}
+  corpora=()
+  [[ -z $SHARD || ! -d grudge-corpora ]] || corpora=(--corpora grudge-corpora/*)
+  run explore "$EXPLORE" --budget "$EXPLORE_BUDGET" --summary "$GITHUB_STEP_SUMMARY" ${SHARD:+--shard "$SHARD"} "${corpora[@]}"
 fi
 
 # The steps that keep the reports do not run as root.

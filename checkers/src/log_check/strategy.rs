@@ -152,7 +152,7 @@ pub(super) fn decide(mut inquiry: Inquiry<'_>, bounds: Bounds) -> Outcome {
 fn with_limit(mut outcome: Outcome, unfinished: &[StrategyName]) -> Outcome {
     if let (Verdict::Unknown { reason }, [_, ..]) = (&mut outcome.judgement.verdict, unfinished) {
         let names = Vec::from_iter(unfinished.iter().map(|name| format!("`{name}`"))).join(" and ");
-        *reason += &format!("; the time limit has stopped {names}, so a higher `--limit` may decide it");
+        *reason += &format!("; the time limit has stopped {names}, so a higher `--budget` may decide it");
     }
     outcome
 }

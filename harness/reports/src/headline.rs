@@ -8,12 +8,16 @@ use grudge_checkers::verdict::{Verdict, Witness};
 use grudge_testbed::cluster::last_words::is_date;
 use grudge_testbed::console::names::{capitalized, counted, shortened};
 use grudge_testbed::console::text::plain;
+use grudge_testbed::finding::legacy::class;
 use grudge_testbed::finding::{CheckId, Finding, is_unnamed};
+use grudge_testbed::spec::TestSpec;
 use grudge_workloads::operation::Declarations;
 use grudge_workloads::registry;
 
+use super::bug_report::Promise;
 use super::fault_words::{Tense, describe};
 use super::plot::seconds;
+use super::service_names::ServiceNames;
 use super::{CheckRecord, CrashReason, FailureClass, FaultSpan, Results, triage};
 
 /// A longer reason is shortened in the sentence.
@@ -21,28 +25,47 @@ const MAX_REASON_CHARS: usize = 200;
 /// The most faults that the sentence names.
 const MAX_FAULTS: usize = 3;
 
+/// The parts of a headline, without its full stop.
+struct Headline {
+    /// What has gone wrong, and under which faults.
+    title: String,
+    /// The words of a check or a node, if there is no counterexample that says it better.
+    reason: Option<String>,
+}
+
 impl Results {
-    /// Returns the counterexample that decides the verdict.
-    pub(super) fn witness(&self) -> Option<&Witness> {
-        match &triage::decisive(&self.judgements)?.verdict {
-            Verdict::Invalid { witness } => Some(witness),
-            _ => None,
-        }
+    /// Returns the check that reports lead with. That is the one which decides the verdict, unless another shows an
+    /// anomaly with a name earlier: by the time of a later counterexample, more faults have blurred the picture.
+    pub(super) fn leading_check(&self) -> Option<&CheckRecord> {
+        let decisive = triage::decisive(&self.judgements)?;
+        let Some(decided) = self.last_event_of(decisive) else { return Some(decisive) };
+
+        let named = self.judgements.iter().filter(|record| !record.finding && named_anomaly(record).is_some());
+        let alike = named.filter(|record| record.class == decisive.class);
+        let ends = alike.filter_map(|record| Some((record, self.last_event_of(record)?.index)));
+        let earliest = ends.filter(|(_, end)| *end < decided.index).min_by_key(|(_, end)| *end);
+        Some(earliest.map_or(decisive, |(record, _)| record))
     }
 
-    /// Returns the event that shows its violation: the wrong answer, or else the last event of the counterexample.
+    /// Returns the counterexample that reports lead with.
+    pub(super) fn witness(&self) -> Option<&Witness> {
+        witness_of(self.leading_check()?)
+    }
+
+    /// Returns the event that shows its violation.
     pub(super) fn last_event(&self) -> Option<&Event> {
-        let events = &self.witness()?.events;
-        let is_liveness = self.triage.as_ref().is_some_and(|triage| triage.class == FailureClass::Liveness);
+        self.last_event_of(self.leading_check()?)
+    }
+
+    /// Returns the wrong answer that a check has found, or else the last event of its counterexample.
+    pub(super) fn last_event_of<'r>(&self, record: &'r CheckRecord) -> Option<&'r Event> {
+        let events = &witness_of(record)?.events;
 
         // What went wrong with a system that does not recover is its first refusal, not its last.
-        match is_liveness {
-            true => events.iter().find(|event| event.error.is_some()),
-            false => {
-                let finding = Finding::of(triage::decisive(&self.judgements)?);
-                wrong_answer(events, finding.anomaly(), &registry::declarations(&self.spec.workload))
-            }
+        if class(record) == Some(FailureClass::Liveness) {
+            return events.iter().find(|event| event.error.is_some());
         }
+        wrong_answer(events, Finding::of(record).anomaly(), &registry::declarations(&self.spec.workload))
     }
 
     /// Returns the crash that decides the verdict, if one does.
@@ -74,47 +97,84 @@ impl Results {
         span.ends_with_restart() && self.crash().is_some_and(|crash| span.has_hit(crash.node))
     }
 
-    /// Returns the second of the run at which its violation showed.
+    /// Returns the second of the run at which the violation showed that decides its verdict.
     #[must_use]
     pub fn moment(&self) -> Option<f64> {
-        self.last_event().map(|event| seconds(event.time)).or_else(|| triage::decisive(&self.judgements)?.moment)
+        self.moment_of(triage::decisive(&self.judgements)?)
+    }
+
+    /// Returns the second of the violation that reports lead with. It is never later than [`Results::moment`].
+    #[must_use]
+    pub fn first_moment(&self) -> Option<f64> {
+        self.moment_of(self.leading_check()?)
+    }
+
+    fn moment_of(&self, record: &CheckRecord) -> Option<f64> {
+        self.last_event_of(record).map(|event| seconds(event.time)).or(record.moment)
     }
 
     /// Returns the reason of the verdict. It says which faults were in force, not that they were the cause.
     #[must_use]
     pub fn headline(&self) -> String {
-        let Some(record) = triage::decisive(&self.judgements) else {
+        let Headline { title, reason } = self.headline_parts();
+        let reason = reason.map(|reason| format!(": {}", plain(&reason))).unwrap_or_default();
+        format!("{title}{reason}{}.", self.further_crash())
+    }
+
+    /// Returns the headline without the words of a check or a node, for a report that quotes them itself.
+    pub(super) fn short_headline(&self) -> String {
+        format!("{}{}.", self.headline_parts().title, self.further_crash())
+    }
+
+    fn further_crash(&self) -> String {
+        let Some(crash) = self.any_crash().filter(|_| self.crash().is_none()) else { return String::new() };
+        ServiceNames::of(self).apply(&format!(". Besides, {} has crashed", crash.node))
+    }
+
+    fn headline_parts(&self) -> Headline {
+        let names = ServiceNames::of(self);
+        let headline = |title: String, reason| Headline { title: plain(&names.apply(&title)), reason };
+
+        let Some(record) = self.leading_check() else {
+            let operations = counted(self.total().sum(), "operation");
             let faults = counted(self.faults.iter().filter(|span| span.was_in_force()).count(), "fault");
-            return format!(
-                "No check found a violation in {} under {faults}.",
-                counted(self.total().sum(), "operation")
-            );
+            return headline(format!("No check found a violation in {operations} under {faults}"), None);
         };
 
         if let Some(CrashReason { node, status, logged }) = self.crash() {
-            let words = logged.map(|line| from_first_word(line).trim_end_matches('.'));
-            let words = words.map(|words| format!(": {}", shortened(words, MAX_REASON_CHARS))).unwrap_or_default();
-            return plain(&format!("Crash of {node} ({status}){}{words}.", self.circumstances()));
+            let words = logged.map(|line| shortened(from_first_word(line).trim_end_matches('.'), MAX_REASON_CHARS));
+            return headline(format!("Crash of {node} ({status}){}", self.circumstances()), words);
         }
 
         let line = first_line(record.verdict.reason().unwrap_or_default());
         let reason = shortened(line.trim_end_matches([':', '.']), MAX_REASON_CHARS);
-        let clause = reason.split("; ").next().unwrap_or_default();
+        let clause = reason.split("; ").next().unwrap_or_default().to_owned();
+        let check = &record.checker;
 
-        let sentence = match (&record.verdict, self.last_event()) {
-            (Verdict::Unknown { .. }, _) => format!("The check `{}` has no verdict: {clause}", record.checker),
-            _ if CheckId::Liveness.made(record) => format!("No recovery{}: {reason}", self.circumstances()),
-            (_, Some(event)) => format!("{}{}", anomaly_at(record, event), self.circumstances()),
-            _ if CheckId::Logs.made(record) => format!("Fatal log line: {reason}"),
-            _ => format!("Violation of `{}`{}: {reason}", record.checker, self.circumstances()),
-        };
-        let crashed = self.any_crash().map(|crash| crash.node);
-        plain(&sentence) + &crashed.map(|node| format!(". Besides, {node} has crashed")).unwrap_or_default() + "."
+        match (&record.verdict, self.last_event()) {
+            (Verdict::Unknown { .. }, _) => headline(format!("The check `{check}` has no verdict"), Some(clause)),
+            _ if CheckId::Liveness.made(record) => {
+                headline(format!("No recovery{}", self.circumstances()), Some(reason))
+            }
+            (_, Some(event)) => headline(format!("{}{}", self.anomaly_at(record, event), self.circumstances()), None),
+            _ if CheckId::Logs.made(record) => headline("Fatal log line".to_owned(), Some(reason)),
+            _ => headline(format!("Violation of `{check}`{}", self.circumstances()), Some(reason)),
+        }
+    }
+
+    /// Names an anomaly, with the key, the node and the time of the event that shows it.
+    fn anomaly_at(&self, record: &CheckRecord, event: &Event) -> String {
+        let key = event.key.as_ref().map(|key| format!(" on key {}", shortened(key, 30))).unwrap_or_default();
+        let node = event.node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
+
+        let since = self.lost_write().map(|lost| seconds(lost.acknowledgement.time));
+        let since = since.map(|second| format!("acknowledged at {second:.1} s and missing ")).unwrap_or_default();
+        format!("{}{key}{node}, {since}at {:.1} s", capitalized(&anomaly_name(record, &self.spec)), seconds(event.time))
     }
 
     /// Names the faults in force at the violation, and those that have ended during its counterexample.
     fn circumstances(&self) -> String {
-        let Some(moment) = self.moment() else { return String::new() };
+        let Some(moment) = self.first_moment() else { return String::new() };
 
         // A crash may be the very reason that a fault has no receipt.
         let is_going_on = |span: &&FaultSpan| span.start <= moment && span.end.is_none_or(|end| end >= moment);
@@ -135,10 +195,14 @@ impl Results {
         let last_start = last_fault.map_or(0.0, |span| span.start);
         let since = first_event.map_or(last_start, |event| seconds(event.time));
 
+        // What has come after the fault that took a write only distracts from it.
+        let taker = self.lost_write().and_then(|lost| lost.fault).filter(|span| span.ends_with_restart());
+        let until = taker.map_or(moment, |span| span.end.unwrap_or(moment).min(moment));
+
         // Faults that are in force come first, then those of the node that has answered, then the latest.
         let node = self.failing_node();
         let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
-        let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
+        let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, until)).rev().collect();
         faults.shared_sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
         faults.truncate(MAX_FAULTS);
         faults.shared_sort_by(|one, other| one.start.total_cmp(&other.start));
@@ -150,17 +214,37 @@ impl Results {
         };
 
         let clauses = clause("after", &ended, Tense::Afterwards) + &clause("while", &in_force, Tense::During);
-        if clauses.is_empty() { ", while no fault was in force".to_owned() } else { clauses }
+        if !clauses.is_empty() {
+            return clauses;
+        }
+
+        let ends = self.faults.iter().filter(|span| span.was_in_force()).filter_map(|span| span.end);
+        let last_end = ends.filter(|end| *end <= moment).fold(0.0, f64::max);
+        format!(", {:.1} s after the last fault had ended", moment - last_end)
+    }
+}
+
+fn witness_of(record: &CheckRecord) -> Option<&Witness> {
+    match &record.verdict {
+        Verdict::Invalid { witness } => Some(witness),
+        _ => None,
+    }
+}
+
+/// Returns what an operation does. The declarations of a plan end with its run, but the models that it may have used know
+/// their operations.
+pub(super) fn effect_of(f: &str, declarations: &Declarations) -> Option<Effect> {
+    match Effect::of_documented(f) {
+        Some(effect) if !declarations.has(f) => Some(effect),
+        _ => declarations.effect(f),
     }
 }
 
 /// Returns the answer to the observation that began last. It contradicts what had completed by then, while an
 /// operation that began earlier may well end later. If none has succeeded, it is the last event.
 pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>, declarations: &Declarations) -> Option<&'a Event> {
-    // The answer to an operation that only writes cannot be wrong. The declarations of a plan end with its run, but the
-    // models that it may have used know their operations.
-    let effect = |f: &str| Effect::of_documented(f).filter(|_| !declarations.has(f)).or(declarations.effect(f));
-    let observes = |at: usize| effect(&events[at].f).is_some_and(Effect::reads);
+    // The answer to an operation that only writes cannot be wrong.
+    let observes = |at: usize| effect_of(&events[at].f, declarations).is_some_and(Effect::reads);
     let beginning = |at: usize| events[..at].iter().rposition(|earlier| earlier.process == events[at].process);
     let mut answers: Vec<usize> = (0..events.len()).filter(|at| events[*at].kind == Kind::Ok).collect();
     answers.sort_by_cached_key(|at| (observes(*at), beginning(*at)));
@@ -172,19 +256,18 @@ pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>, declarations
     answers.last().map(|at| &events[*at]).or(events.last())
 }
 
-/// Names an anomaly, with the key, the node and the time of the event that shows it.
-fn anomaly_at(record: &CheckRecord, event: &Event) -> String {
-    let key = event.key.as_ref().map(|key| format!(" on key {}", shortened(key, 30))).unwrap_or_default();
-    let node = event.node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
-    format!("{}{key}{node}, at {:.1} s", capitalized(&anomaly_name(record)), seconds(event.time))
-}
+/// Returns the name of an anomaly in the field's terms, or else words for the promise that it breaks.
+fn anomaly_name(record: &CheckRecord, spec: &TestSpec) -> String {
+    if let Some(name) = named_anomaly(record) {
+        return name;
+    }
 
-/// Returns the name of an anomaly in the field's terms, or else that of its check.
-fn anomaly_name(record: &CheckRecord) -> String {
-    named_anomaly(record).unwrap_or_else(|| match Finding::of(record).anomaly().filter(|name| !is_unnamed(name)) {
+    let promise = Promise::of(record, spec);
+    match Finding::of(record).anomaly().filter(|name| !is_unnamed(name)) {
         Some(anomaly) => format!("violation of `{}` ({anomaly})", record.checker),
+        None if promise.is_built_in => promise.breach.to_owned(),
         None => format!("violation of `{}`", record.checker),
-    })
+    }
 }
 
 /// Returns the name of an anomaly, if it is understood without that of its check.

@@ -47,7 +47,7 @@ impl<'r> LeadUp<'r> {
             return LeadUp { moment: Some(seconds(fatal.time)), events: before.collect(), node };
         }
 
-        let moment = results.moment();
+        let moment = results.first_moment();
         let delay =
             |event: &LaneEvent| if crash.is_some_and(|it| it.node != event.node) { 0.0 } else { RECORDING_DELAY };
         let before =

@@ -32,8 +32,10 @@ mod headline;
 pub mod html;
 pub mod junit;
 mod lead_up;
+mod lost_write;
 mod maelstrom;
 pub mod row_result;
+mod service_names;
 pub mod small_test;
 mod suspects;
 pub mod terminal;
@@ -47,6 +49,7 @@ pub use grudge_reports_data::{RecordedReceipt, export, plot, summary};
 use grudge_reports_data::{calls, fault_words};
 pub use grudge_testbed::spec::test_text;
 pub use headline::{first_line, wrong_answer};
+pub use lost_write::LostWrite;
 pub use row_result::RowResult;
 pub use summary::{Counts, FaultSpan, Latency, Operations};
 pub use triage::Triage;
@@ -150,7 +153,7 @@ impl Results {
         Ok(schedule)
     }
 
-    /// Returns the findings that its triage and its bug report name. Whether a run shows further ones is often chance.
+    /// Returns the findings that decide its triage and its verdict. Whether a run shows further ones is often chance.
     pub fn main_findings(&self) -> Findings {
         Findings::of(triage::cause(&self.judgements).into_iter().chain(triage::decisive(&self.judgements)))
     }
@@ -163,16 +166,20 @@ impl Results {
             false => self.leader_changes.map(|count| format!("leader changes: {count}")),
         };
 
+        achieved.into_iter().chain(self.left_out()).collect()
+    }
+
+    /// Names the faults that the test has done without, since this machine lacks them.
+    pub(crate) fn left_out(&self) -> Option<String> {
         let kinds: Vec<&str> = self.environment.left_out.iter().map(|kind| kind.name()).collect();
-        let mut lines = Vec::from_iter(achieved);
-        if !kinds.is_empty() {
-            let program = program::name();
-            lines.push(format!(
-                "left out: this machine cannot inject {}; `{program} doctor` says why",
-                kinds.join(", ")
-            ));
+        if kinds.is_empty() {
+            return None;
         }
-        lines
+        Some(format!(
+            "left out: this machine cannot inject {}; `{} doctor` says why",
+            kinds.join(", "),
+            program::name()
+        ))
     }
 
     /// Returns the outcomes of all operations.

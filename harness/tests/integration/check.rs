@@ -358,7 +358,7 @@ fn bad_arguments_are_refused_with_one_sentence() {
         (&[path(&valid), "--failed-cas", "perhaps"], "observe"),
         (&[path(folder.path())], "is a folder"),
         (&[path(&cut)], "line 1"),
-        (&[path(&valid), path(&valid), "--to", "x.csv"], "--to converts one history"),
+        (&[path(&valid), path(&valid), "--to", "x.csv"], "--output converts one history"),
     ] {
         let output = check(arguments);
         assert_eq!(code(&output), 254, "{arguments:?}: {}", text(&output.stdout));

@@ -37,6 +37,7 @@ mod run;
 mod script;
 mod sim;
 mod suite;
+mod usage;
 mod vagrant;
 mod workloads;
 mod zoo;

@@ -128,3 +128,30 @@ fn the_summary_of_a_merge_names_the_artifact_that_has_a_run() {
     let run = summary.lines().find_map(|line| line.trim().strip_suffix(" in the artifact grudge-shard-chaos-0-1"));
     assert!(run.is_some_and(|run| artifact.join(run).join("results.json").is_file()), "{summary}");
 }
+
+#[test]
+fn a_sharded_search_goes_on_from_the_corpora_that_the_merge_has_gathered() {
+    let night = Night::new();
+    fs::write(night.path("test.toml"), "system = 'raft'\nnodes = 3\ntime = '2s'\nrate = 10\nfaults = ['pause']")
+        .expect("a temporary file");
+
+    let run_job = |explore, shard, merge| {
+        let inputs = [("SUITE", ""), ("EXPLORE", explore), ("SHARD", shard), ("MERGE", merge)];
+        let others = [("EXPLORE_BUDGET", "1s"), ("GITHUB_STEP_SUMMARY", "summary.md")];
+        night.run(".github/actions/grudge/run.sh", &[], &[&inputs[..], &others].concat())
+    };
+
+    run_job("test.toml", "1/2", "");
+    fs::create_dir(night.path("shards")).expect("a temporary folder");
+    fs::rename(night.path("store"), night.path("shards/grudge-shard-chaos-0-1")).expect("the shard has a store");
+
+    let merge = run_job("", "", "true");
+    assert_eq!(merge.status.code(), Some(0), "{}", printed(&merge));
+
+    let next = run_job("test.toml", "2/2", "");
+    let report = fs::read_to_string(night.path("store/explore-sim-raft/latest/explore.json"));
+    assert!(report.is_ok_and(|report| report.contains("\"merged-corpora\": 1")), "{}", printed(&next));
+
+    let summary = fs::read_to_string(night.path("summary.md")).expect("the searches have written it");
+    assert_eq!(summary.matches("## Search of ").count(), 2, "{summary}");
+}

@@ -46,6 +46,7 @@ fn a_suite_reports_verdicts_in_every_format() {
     for file in ["history.csv", "results.json", "report.html"] {
         assert!(run.join(file).is_file(), "{file} of each run is kept");
     }
+    assert!(run.join("nodes/n1/log").is_file() && !run.join("nodes/n1/data").exists(), "the data was expected to go");
 }
 
 #[test]

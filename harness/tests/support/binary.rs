@@ -35,9 +35,19 @@ pub fn is_installed(system: &str) -> bool {
     installed.is_ok()
 }
 
+/// The setting with which a summary has every check and fault. Most tests are about one of those.
+pub const FULL_SUMMARY: (&str, &str) = ("GRUDGE_SUMMARY", "full");
+
+/// Returns the binary, with full summaries.
+pub fn program() -> Command {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_grudge"));
+    program.envs([FULL_SUMMARY]);
+    program
+}
+
 /// Runs the binary to its end.
 pub fn grudge(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_grudge")).args(arguments).output().expect("the binary was built")
+    program().args(arguments).output().expect("the binary was built")
 }
 
 /// Decodes printed bytes.
@@ -52,7 +62,7 @@ pub fn printed(output: &Output) -> String {
 
 /// Builds a `grudge` command from space-separated arguments, to run in `folder`.
 pub fn command(folder: &Path, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_grudge"));
+    let mut command = program();
     command.args(line.split(' ')).current_dir(folder);
     command
 }

@@ -92,7 +92,7 @@ fn a_doubt_names_the_limit_only_if_that_has_stopped_a_strategy() {
     assert_says(
         &with_limit("a,ok,add,1,1,2\na,ok,add,1,3,4\nb,ok,read,0,6,7\n", Duration::ZERO),
         "unknown",
-        "`--limit`",
+        "`--budget`",
     );
 
     let without_reads = with_limit("a,ok,add,1,1,2\na,ok,add,1,3,4\nb,ok,add,1,6,7\n", Duration::from_secs(600));

@@ -69,7 +69,7 @@ pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
             (Duration::try_from(time).map_err(|_| Failure::BadArguments("--at cannot be negative".to_owned()))?, None)
         }
         None => {
-            let moment = results.moment().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+            let moment = results.first_moment().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
             (
                 moment.ok_or_else(|| {
                     Failure::BadArguments("this run has no violation at a known time: add --at".to_owned())

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
-use grudge_campaign::explain::{self, Inquiry};
+use grudge_campaign::explain::{self, Inquiry, Progress};
 use grudge_campaign::replay::open_run;
 use grudge_campaign::symptom::Symptom;
 use grudge_lab::{Budget, Folders, Lab};
 use grudge_reports::{Results, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
+use grudge_testbed::console::names::counted;
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::TestSpec;
@@ -18,6 +19,7 @@ use grudge_testbed::store;
 use jiff::SignedDuration;
 
 use super::explore::parse_budget;
+use super::output;
 
 const AFTER_HELP: &str = "\
 Example:
@@ -66,14 +68,19 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
         ))
     })?;
 
+    output::check(&folder.html(), output::COPY_THE_RUN)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new(&terminal::escaped(&format!("explaining {symptom}")));
+    let status = status.with_limit(format_args!("at most {:#}", args.budget));
     let budget = Budget::of(args.budget.unsigned_abs());
 
     let backend = results.backend();
     let lab = &mut Lab::new(backend, args.jobs.map(usize::from), Folders::Temporary(folder.path().to_owned()));
 
-    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path() };
+    let on_progress = &|Progress { faults, all_faults, runs }| {
+        status.set_step(format!("trying {faults} of {}, after {}", counted(all_faults, "fault"), counted(runs, "run")));
+    };
+    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path(), on_progress };
     let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, inquiry)?;
     drop(status);
 
@@ -89,7 +96,7 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     match args.json {
         true => terminal::print_json(&explanation)?,
         false => {
-            terminal::print(&format!("{symptom}\n  {}\n", explanation.lines().join("\n  ")));
+            terminal::print_fitted(&format!("{symptom}\n  {}\n", explanation.lines().join("\n  ")));
             if let Some(test) = explanation.needs().and_then(|needs| needs.test.as_ref()) {
                 terminal::print(&format!("test: {}\n", store::relative(&folder.path().join(test))));
             }

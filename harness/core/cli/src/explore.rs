@@ -5,21 +5,21 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use grudge_campaign::explore::{
-    AsPrograms, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest,
+    AsPrograms, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest, StoredSearch,
 };
 use grudge_campaign::suite::shard::Shard;
 use grudge_reports::terminal;
 use grudge_run::{programs, sim};
 use grudge_testbed::console::exit::{Exit, Failure};
-use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::counted;
 use grudge_testbed::console::status::StatusLine;
+use grudge_testbed::console::{interrupt, logging};
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec;
 use jiff::SignedDuration;
 
 use super::spec_args::SpecArgs;
-use super::{heading, next_step};
+use super::{heading, next_step, output};
 
 const MEASURING: &str = "measuring the system";
 
@@ -57,11 +57,14 @@ pub(super) struct ExploreArgs {
     #[arg(long, help_heading = SEARCH)]
     pub(super) until_failure: bool,
     /// Time for shrinking and explaining; 0s for none [default: what is left, at least a third of the budget]
-    #[arg(long, value_name = "T", value_parser = parse_time, help_heading = SEARCH)]
+    #[arg(long = "shrink-budget", alias = "shrink", value_name = "T", value_parser = parse_time, help_heading = SEARCH)]
     pub(super) shrink: Option<SignedDuration>,
     /// Use real processes, although the system can be simulated
     #[arg(long, help_heading = SEARCH)]
     pub(super) real: bool,
+    /// Search only in simulation, without falling back on real processes
+    #[arg(long, conflicts_with = "real", help_heading = SEARCH)]
+    pub(super) sim: bool,
     /// Simulate programs in any case: also those of a built-in replica, and without falling back on real processes
     #[arg(long, conflicts_with = "real", help_heading = SEARCH)]
     pub(super) programs: bool,
@@ -69,7 +72,7 @@ pub(super) struct ExploreArgs {
     #[arg(long, value_name = "I/N", help_heading = SEARCH)]
     pub(super) shard: Option<Shard>,
     /// Also go on from the corpora in these stores, such as those of last night's shards
-    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with = "fresh", help_heading = SEARCH)]
+    #[arg(long = "corpora", alias = "merge", value_name = "DIR", num_args = 1.., conflicts_with = "fresh", help_heading = SEARCH)]
     pub(super) merge: Vec<PathBuf>,
     /// Number of runs at a time [default: one simulation per core, or as many clusters as the machine carries]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024), help_heading = SEARCH)]
@@ -85,6 +88,9 @@ pub(super) struct ExploreArgs {
     /// Write the report, the failing runs and the corpus below this directory
     #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
     pub(super) store: PathBuf,
+    /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    pub(super) summary: Option<PathBuf>,
     /// Print explore.json instead of the summary
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) json: bool,
@@ -117,17 +123,21 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     } else if !args.real && programs::check_built().is_ok() {
         (BackendKind::Programs, on_processes)
     } else {
+        if args.sim {
+            programs::check_built()?;
+        }
         (BackendKind::Processes, on_processes)
     };
 
     let is_built_in = request.base.system.known().is_some_and(|system| system.replica.is_some());
     let has_programs = backend == BackendKind::Simulation && is_built_in && programs::check_built().is_ok();
 
+    output::check_summary(args.summary.as_deref())?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new(MEASURING);
+    let status = StatusLine::new(MEASURING).with_limit(format_args!("{:#}", args.budget));
     let exploration = Exploration {
         world: backend.into(),
-        has_fallback: backend == BackendKind::Programs && !args.programs,
+        has_fallback: backend == BackendKind::Programs && !args.programs && !args.sim,
         as_programs: has_programs.then_some(&as_programs),
         shard: args.shard,
         merge: &args.merge,
@@ -145,11 +155,27 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let report = search(&exploration, request, None)?;
     drop(status);
 
-    terminal::print(&if args.json { report.to_json()? } else { terminal::escaped(&report.summary()) });
-    if !args.json {
+    let stored = StoredSearch::read(report.folder())?;
+    if args.json {
+        terminal::print(&report.to_json()?);
+    } else if logging::wants_full_summary() {
+        terminal::print_fitted(&terminal::escaped(&report.summary()));
         suggest_next_step(args, &report);
+    } else {
+        print_screen(&stored, || suggest_next_step(args, &report));
+    }
+
+    if let Some(file) = &args.summary {
+        output::append_summary(file, &stored.markdown())?;
     }
     Ok(report.exit())
+}
+
+/// Prints the summary of a search that fits a screen. `suggest` names the next step.
+pub(super) fn print_screen(search: &StoredSearch, suggest: impl FnOnce()) {
+    terminal::print(&search.screen());
+    suggest();
+    terminal::print(&search.verdict_line());
 }
 
 fn suggest_next_step(args: &ExploreArgs, report: &SearchReport) {

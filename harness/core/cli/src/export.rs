@@ -18,13 +18,13 @@ use grudge_testbed::store::{RunFolder, lanes};
 use super::history_input::HistoryInput;
 
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  grudge export store/zab-lock/latest --to perfetto")]
+#[command(after_help = "Example:\n  grudge export store/zab-lock/latest --format perfetto")]
 pub(super) struct ExportArgs {
     /// A run's folder, or a history
     #[arg(value_parser = super::stored_path())]
     run: PathBuf,
     /// The format
-    #[arg(long, value_name = "FORMAT")]
+    #[arg(long = "format", alias = "to", value_name = "FORMAT")]
     to: ExportFormat,
     /// The file to write [default: beside the history, with the format's extension]
     #[arg(short, long, value_name = "FILE")]

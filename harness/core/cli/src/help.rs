@@ -22,7 +22,7 @@ pub const GROUPS: [CommandGroup; 6] = [
     },
     CommandGroup { title: "Check a history", commands: &["check", "history", "plot"] },
     CommandGroup { title: "Look at runs", commands: &["serve", "export", "prune"] },
-    CommandGroup { title: "Other", commands: &["node", "hunt", "completions"] },
+    CommandGroup { title: "Other", commands: &["node", "completions"] },
 ];
 
 /// The width of the column with the names of commands.
@@ -35,7 +35,9 @@ fn usual_options(command: &str) -> Option<&'static [&'static str]> {
         "sim" => &["workload", "faults", "nodes", "time", "rate", "seed", "seeds", "shrink"],
         "explore" => &["budget", "until-failure", "real", "workload", "faults", "nodes", "known", "seed"],
         "bisect" => &["releases", "finding", "tries", "jobs"],
-        "check" => &["model", "initial", "unknown-initial", "mapping", "preset", "clock-skew", "limit", "draw", "json"],
+        "check" => {
+            &["model", "initial", "unknown-initial", "mapping", "preset", "clock-skew", "budget", "draw", "json"]
+        }
         _ => return None,
     })
 }

@@ -1,6 +1,7 @@
 //! `grudge init`: writes the file of a system, tries it, and says what is missing.
 
 mod advice;
+mod guesses;
 mod slowness;
 
 use std::cmp::Reverse;
@@ -33,6 +34,9 @@ use jiff::SignedDuration;
 use self::slowness::{Slowness, TrialSummary};
 use super::next_step::suggest;
 
+/// The file that is written unless another is named.
+const USUAL_FILE: &str = "my-system.toml";
+
 /// The length of the load of the trial, and the time for which its recovery may make no progress.
 const TRIAL_TIME: SignedDuration = SignedDuration::from_secs(2);
 /// The time in which the nodes must begin to serve. A file with a mistake should not keep its author waiting.
@@ -44,9 +48,9 @@ const AFTER_HELP: &str = "\
 Examples:
   grudge init
   grudge init compose.yaml
-  grudge init db.toml --image redis:7 --protocol redis --port 6379
+  grudge init db.toml --image redis:7 --protocol redis
   grudge init kv.toml --port 8000 -- python3 kv.py {ip} 8000 {data}
-  grudge init cache.toml --protocol redis --port 6379 -- redis-server --bind {ip} --dir {data} --protected-mode no
+  grudge init cache.toml --protocol redis -- redis-server --bind {ip} --dir {data} --protected-mode no
 
 In the command, {ip} is the address of a node, {id} its number, {data} its folder, and {peers} the addresses of all \
 nodes, separated by commas. A file that exists is not changed, only tried.
@@ -56,10 +60,11 @@ Exit codes: 0 the system runs, 1 it runs and has shown a violation, 2 something 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct InitArgs {
-    /// The file to write; the system is named after it. A Compose file gets two files beside it
-    #[arg(value_name = "FILE.toml", default_value = "my-system.toml")]
-    file: PathBuf,
-    /// The port on which a node serves clients [default: 8000]
+    /// The file to write; the system is named after it. A Compose file gets two files beside it [default: the Compose file
+    /// of this folder, or else my-system.toml]
+    #[arg(value_name = "FILE.toml")]
+    file: Option<PathBuf>,
+    /// The port on which a node serves clients [default: that of the protocol, or 8000]
     #[arg(long, value_name = "N")]
     port: Option<u16>,
     /// The protocol of its clients, such as etcd, zookeeper, redis or postgres [default: GET and PUT over HTTP]
@@ -80,10 +85,14 @@ pub(super) struct InitArgs {
 }
 
 pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
-    let file = if args.file.extension().is_some() { args.file.clone() } else { args.file.with_extension("toml") };
+    let has_server = !args.command.is_empty() || args.image.is_some();
+    let file = match &args.file {
+        Some(file) if file.extension().is_some() => file.clone(),
+        Some(file) => file.with_extension("toml"),
+        None => usual_file(has_server || args.nodes.is_some()),
+    };
     let name = quoted(&file.display().to_string());
 
-    let has_server = !args.command.is_empty() || args.image.is_some();
     if compose::is_compose_file(&file) {
         if has_server || args.nodes.is_some() {
             return Err(Failure::BadArguments("a Compose file has its own images, commands and nodes".to_owned()));
@@ -123,16 +132,28 @@ pub(super) fn run(args: &InitArgs) -> Result<Exit, Failure> {
         Err(refusal) => return Err(refusal),
     };
 
-    terminal::print(&terminal::escaped(&format!("{findings}\n")));
+    terminal::print_fitted(&terminal::escaped(&format!("{findings}\n")));
     match (exit, slowness) {
         (Exit::Valid, Some(slowness)) => {
-            terminal::print(&format!("{}\n", slowness.sentence()));
+            terminal::print_fitted(&format!("{}\n", slowness.sentence()));
             suggest("test it under faults", format!("test {name} {}", slowness.options()).trim_end());
         }
         (Exit::Valid, None) => suggest("test it under faults", &format!("test {name}")),
         _ => suggest("change the file or the server, and try it again", &format!("init {name}")),
     }
     Ok(exit)
+}
+
+/// Returns the file for a command line that names none. Users of Compose never name theirs.
+fn usual_file(describes_system: bool) -> PathBuf {
+    let own = PathBuf::from(USUAL_FILE);
+    if describes_system || own.exists() {
+        return own;
+    }
+
+    let Some(found) = compose::usual_file(Path::new("")) else { return own };
+    terminal::print_status(&format!("found {}\n", found.display()));
+    found
 }
 
 /// Writes the files that a Compose file lacks.
@@ -163,7 +184,10 @@ fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
     };
     template.protocol = args.protocol.clone().or(template.protocol).filter(|protocol| protocol != "http");
     template.image = args.image.as_ref().map(|image| SystemTemplate::anchored(image, &file.with_file_name(".")));
-    template.port = args.port.unwrap_or(template.port);
+    template.port = args.port.or_else(|| guesses::port_of(args.protocol.as_deref()?)).unwrap_or(template.port);
+    if args.image.is_none() {
+        template.version = guesses::version_command(&args.command).unwrap_or_default();
+    }
     template.nodes = args.nodes.unwrap_or(template.nodes);
 
     let text = template.text();

@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 use clap::{ArgAction, CommandFactory, Parser, Subcommand};
 use grudge_reports::terminal::{self, print_error};
 use grudge_testbed::console::exit::{Exit, Failure};
-use grudge_testbed::console::{heading, logging, program};
+use grudge_testbed::console::{heading, logging, program, width};
 use grudge_workloads::client::panic_is_contained;
 
 #[cfg(feature = "hosts")]
@@ -44,10 +44,13 @@ mod maelstrom;
 mod merge;
 mod next_step;
 mod node;
+mod other_file;
+mod output;
 mod prune;
 mod recorded_system;
 mod replay;
 mod report;
+mod run_summary;
 mod serve;
 mod show;
 mod shrink;
@@ -57,6 +60,7 @@ mod suite;
 mod test;
 mod try_client;
 mod up;
+mod usage_mistake;
 mod world;
 
 const AFTER_HELP: &str = "\
@@ -89,7 +93,7 @@ fn stored_path() -> impl TypedValueParser<Value = PathBuf> {
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// Log more to standard error; repeat for more detail (-vv, -vvv)
+    /// Print the full summary, and log more to standard error; repeat for more detail (-vv, -vvv)
     #[arg(short, long, global = true, action = ArgAction::Count)]
     verbose: u8,
     /// Print no progress and no warnings: only results and errors
@@ -119,7 +123,7 @@ enum Command {
     Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Check recorded histories for consistency violations
     Check(check::CheckArgs),
-    /// Show the summary of an earlier run, and write its report again
+    /// Show the summary of an earlier run, search or suite, and write its report again
     Report(report::ReportArgs),
     /// Run a recorded run's faults again, and report whether the verdict is the same
     Replay(replay::ReplayArgs),
@@ -133,7 +137,7 @@ enum Command {
     Bisect(Box<bisect::BisectArgs>),
     /// Run a suite file: many tests with one time budget, for nightly CI
     Suite(Box<suite::SuiteArgs>),
-    /// Show a store in the browser: runs, defects, trends and suites
+    /// Show a store in the browser: runs, defects, trends, suites and searches
     Serve(serve::ServeArgs),
     /// Write a run as a Perfetto trace, OpenTelemetry spans or a Parquet table
     Export(export::ExportArgs),
@@ -149,6 +153,7 @@ enum Command {
     /// Start a cluster to use by hand, until Ctrl-C
     Up(up::UpArgs),
     /// Measure how fast the planted bugs are found, to test grudge itself
+    #[command(hide = true)]
     Hunt(hunt::HuntArgs),
     /// Run one node of a built-in replica, such as `raft` or `zab`
     Node(Box<grudge_nodes::command::NodeLine>),
@@ -196,7 +201,7 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
     let cli = match Cli::try_parse_from(&args) {
         Ok(cli) => cli,
         // The help is laid out only now, since the start of every node and client would pay for that.
-        Err(error) => return refuse(&command().try_get_matches_from(&args).err().unwrap_or(error)),
+        Err(error) => return refuse(&command().try_get_matches_from(&args).err().unwrap_or(error), &args),
     };
 
     // These processes write logs of their own.
@@ -268,9 +273,18 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
 }
 
 /// Prints the message of the parser, and returns the exit code for it.
-fn refuse(error: &clap::Error) -> Exit {
+fn refuse(error: &clap::Error, args: &[OsString]) -> Exit {
+    if let Some(message) = usage_mistake::message(error, &command(), args) {
+        print_error(&message);
+        return Exit::BadArguments;
+    }
+
     // Help and version are results, everything else is an error. A failure to print is ignored.
-    let _ = error.print();
+    match width::columns().filter(|_| error.use_stderr()) {
+        Some(_) => terminal::print_fitted_error(&error.render().ansi().to_string()),
+        None => drop(error.print()),
+    }
+
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Exit::Valid,
         _ => Exit::BadArguments,

@@ -1,10 +1,7 @@
 //! `grudge suite merge`, and the output that it shares with `grudge suite`.
 
-use std::fs::OpenOptions;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use clap::Args;
 use grudge_campaign::suite::changes::Changes;
 use grudge_campaign::suite::outcome::TestStatus;
@@ -16,7 +13,7 @@ use grudge_testbed::console::names::listed;
 use grudge_testbed::store;
 use jiff::Timestamp;
 
-use super::{heading, next_step};
+use super::{heading, next_step, output};
 
 const AFTER_HELP: &str = "\
 Example:
@@ -47,7 +44,7 @@ pub(super) struct SuiteOutput {
     against: Option<PathBuf>,
     /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
-    summary: Option<PathBuf>,
+    pub summary: Option<PathBuf>,
     /// Write the suite's folder below this directory
     #[arg(long, value_name = "DIR", default_value = "store", help_heading = heading::OUTPUT)]
     pub store: PathBuf,
@@ -115,13 +112,14 @@ impl SuiteOutput {
         report.changes = earlier.map(|earlier| Changes::between(earlier.started, &earlier.tests, &mut report.tests));
         report.write(folder)?;
 
+        match self.json {
+            true => terminal::print(&report.to_json()?),
+            false => terminal::print_fitted(&table::text(report, folder)),
+        }
         if let Some(summary) = &self.summary {
-            let file = OpenOptions::new().create(true).append(true).open(summary);
-            file.and_then(|mut file| file.write_all(markdown::page(report).as_bytes()))
-                .with_context(|| format!("cannot write the summary {}", summary.display()))?;
+            output::append_summary(summary, &markdown::page(report))?;
         }
 
-        terminal::print(&if self.json { report.to_json()? } else { table::text(report, folder) });
         if !self.json {
             next_step::suggest_browsing(&self.store);
         }

@@ -1,4 +1,4 @@
-//! The last line of a command, which says what to do next. It goes to standard error, where no program reads it.
+//! The line near the end of a command that says what to do next. It goes to standard error, where no program reads it.
 
 use std::path::Path;
 
@@ -6,12 +6,15 @@ use grudge_campaign::series::SeriesResults;
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Results, small_test, terminal};
 use grudge_testbed::console::names::quoted;
-use grudge_testbed::console::program;
+use grudge_testbed::console::{program, width};
 use grudge_testbed::store;
+
+use super::spec_args::SpecArgs;
 
 /// Suggests a command with these arguments, for that purpose.
 pub(super) fn suggest(purpose: &str, arguments: &str) {
-    terminal::print_status(&terminal::escaped(&format!("Next, {purpose}: {} {arguments}\n", program::name())));
+    let line = width::command(&format!("Next, {purpose}"), &format!("{} {arguments}", program::name()));
+    terminal::print_status(&terminal::escaped(&format!("{line}\n")));
 }
 
 /// Suggests other options for the command that has just ended.
@@ -24,15 +27,16 @@ pub(super) fn argument(path: &Path) -> String {
     quoted(&store::relative(path))
 }
 
-/// Suggests what follows a run. An `unknown` verdict has its own advice. `system` names the system if the run was
-/// its usual test.
-pub(super) fn after_run(system: Option<&str>, results: &Results, folder: &store::RunFolder) {
+/// Suggests what follows a run. An `unknown` verdict has its own advice. `test` has the arguments that have named it,
+/// if it has just been made.
+pub(super) fn after_run(test: Option<&SpecArgs>, results: &Results, folder: &store::RunFolder) {
     let has_faults = !results.faults.is_empty();
     match results.verdict {
+        Verdict::Invalid { .. } if test.is_some_and(SpecArgs::is_small_test) => suggest_bug_report(folder.path()),
         Verdict::Invalid { .. } => after_failure(folder.path()),
         Verdict::Valid if has_faults => {
             // A search of the system itself varies more than the faults, and shares its corpus with later ones.
-            let subject = system.map_or_else(|| argument(&folder.test()), quoted);
+            let subject = test.and_then(SpecArgs::plain_system).map_or_else(|| argument(&folder.test()), quoted);
             suggest("try many more combinations of faults", &format!("explore {subject}"));
         }
         Verdict::Valid => suggest("choose faults for --faults", "list faults"),

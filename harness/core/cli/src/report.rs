@@ -1,9 +1,12 @@
-//! `grudge report`: shows an earlier run from its folder, or writes it as a bug report.
+//! `grudge report`: shows an earlier run, search or suite from its folder, or writes a run as a bug report.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::Args;
+use grudge_campaign::explore::StoredSearch;
+use grudge_campaign::suite::report::SuiteReport;
+use grudge_campaign::suite::table;
 use grudge_checkers::verdict::Verdict;
 use grudge_lab::{Budget, Lab};
 use grudge_reports::bug_report::{self, Reproducer};
@@ -12,19 +15,22 @@ use grudge_reports::{Results, first_line, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::listed;
-use grudge_testbed::store::RunFolder;
+use grudge_testbed::store::{self, RunFolder};
+
+use super::{next_step, output, run_summary};
 
 const EXAMPLES: &str = "\
 Examples:
   grudge report store/zab-lock/latest
   grudge report store/zab-lock/latest --markdown --tries 5 --output bug.md
+  grudge report store/explore-kv/latest
 
-The exit code is that of the run.";
+The exit code is that of the run, search or suite.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ReportArgs {
-    /// The run's folder
+    /// The folder of a run, a search or a suite
     #[arg(value_parser = super::stored_path())]
     run: PathBuf,
     /// Print results.json instead of the summary
@@ -43,17 +49,70 @@ pub(super) struct ReportArgs {
 
 /// Prints the summary and rewrites the files of the report, or gives the bug report. The exit code is that of the run.
 pub(super) fn run(args: &ReportArgs) -> Result<Exit, Failure> {
+    if !store::is_run(&args.run) && store::is_search(&args.run) {
+        return of_search(args);
+    }
+    if !store::is_run(&args.run) && store::is_suite(&args.run) {
+        return of_suite(args);
+    }
+
     let folder = RunFolder::open(&args.run).map_err(|error| Failure::BadArguments(format!("{error:#}")))?;
     if args.markdown {
         return write_bug_report(args, &folder);
     }
 
-    let results = grudge_reports::rewrite(&folder)?;
-    terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
-    if !args.json {
-        super::next_step::after_run(None, &results, &folder);
+    let results = if can_rewrite(&folder.html()) { grudge_reports::rewrite(&folder)? } else { Results::read(&folder)? };
+    match args.json {
+        true => terminal::print(&results.to_json()?),
+        false => run_summary::print(&results, &folder, "", || next_step::after_run(None, &results, &folder)),
     }
     Ok(Exit::from(&results.verdict))
+}
+
+/// Returns true if a page can be written. A folder of another user still has a summary.
+fn can_rewrite(page: &Path) -> bool {
+    let tried = store::try_writing(page);
+    if let Err(error) = &tried {
+        tracing::warn!("{} is not written again: {error}", page.display());
+    }
+    tried.is_ok()
+}
+
+fn of_search(args: &ReportArgs) -> Result<Exit, Failure> {
+    let search = StoredSearch::read(&args.run)?;
+
+    if args.markdown {
+        let run = search
+            .first_failure()
+            .ok_or_else(|| Failure::BadArguments(format!("{} has found no defect to report", args.run.display())))?;
+        return write_bug_report(args, &RunFolder::open(&run)?);
+    }
+
+    if can_rewrite(&search.page_file()) {
+        search.write_page()?;
+    }
+    match args.json {
+        true => terminal::print(&search.json),
+        false => super::explore::print_screen(&search, || {}),
+    }
+    Ok(search.exit())
+}
+
+fn of_suite(args: &ReportArgs) -> Result<Exit, Failure> {
+    let suite = SuiteReport::read(&args.run)?;
+
+    if args.markdown {
+        let sentence = "is a suite, and a bug report is about one run; without --markdown, the failed ones are named";
+        return Err(Failure::BadArguments(format!("{} {sentence}", args.run.display())));
+    }
+
+    match args.json {
+        true => {
+            terminal::print(&std::fs::read_to_string(args.run.join("suite.json")).context("cannot read suite.json")?)
+        }
+        false => terminal::print_fitted(&table::text(&suite, &args.run)),
+    }
+    Ok(suite.exit())
 }
 
 fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failure> {
@@ -65,6 +124,10 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
             folder.path().display(),
             results.verdict.name()
         )));
+    }
+
+    if let Some(file) = &args.output {
+        output::check(file, "choose another --output")?;
     }
 
     let reproducer = Reproducer::of(&results, folder.path())?;
@@ -92,6 +155,7 @@ fn write_bug_report(args: &ReportArgs, folder: &RunFolder) -> Result<Exit, Failu
 
 /// Runs the test of the report, and counts how often it fails as the run did.
 fn measure(reproducer: &Reproducer, results: &Results, folder: &RunFolder, count: u32) -> Result<(), Failure> {
+    output::check(&folder.html(), output::COPY_THE_RUN)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
     let store = folder.path().join("tries");

@@ -1,6 +1,6 @@
 //! `grudge shrink`: reduces the test of a failed run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -18,10 +18,11 @@ use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::{self, TestSpec};
+use grudge_testbed::store;
 use jiff::SignedDuration;
 
-use super::next_step;
 use super::recorded_system::RecordedSystemArgs;
+use super::{next_step, output};
 
 /// Default number of runs per candidate on real processes.
 const DEFAULT_TRIES: u64 = 3;
@@ -62,6 +63,9 @@ pub(super) struct ShrinkArgs {
     /// Run candidates on real processes, without trying the simulation first
     #[arg(long)]
     real: bool,
+    /// Run candidates only in simulation, without falling back on real processes
+    #[arg(long, conflicts_with = "real")]
+    sim: bool,
     /// Seeds or runs to try per candidate [default: 16 seeds, for simulated programs 4, on real processes 3 runs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1000))]
     tries: Option<u64>,
@@ -88,7 +92,13 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
     let file = args.output.clone().unwrap_or_else(|| args.run.join(small_test::FILE_NAME));
-    let Some(small) = search(args, &run, &results)? else {
+    output::check(&file, "name another file with --output")?;
+
+    // The run may belong to another user, and its tries then go beside the output.
+    let is_writable = store::try_writing(&folder.path().join(small_test::FILE_NAME)).is_ok();
+    let workplace = if is_writable { args.run.clone() } else { file.with_file_name(".") };
+
+    let Some(small) = search(args, &run, &results, &workplace)? else {
         terminal::print_error(match interrupt::requested() {
             true => "interrupted before the failure was reproduced",
             false => "the failure has not come back in these tries of the run's recorded faults",
@@ -97,7 +107,8 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Unknown);
     };
 
-    let text = small.write(&file)?;
+    // A disk may have filled up meanwhile, and the result has been dear.
+    let text = small.write(&file).inspect_err(|_| terminal::print(&small.text().unwrap_or_default()))?;
 
     if args.json {
         let test = text.parse::<toml::Table>().ok();
@@ -125,16 +136,28 @@ pub(super) fn run(args: &ShrinkArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes.
-fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Option<ShrunkTest>, Failure> {
+/// Returns a small test: from the simulation if the failure shows there, and otherwise from real processes. The runs
+/// of its candidates have their folders in `workplace`.
+fn search(
+    args: &ShrinkArgs,
+    run: &FailedRun,
+    results: &Results,
+    workplace: &Path,
+) -> Result<Option<ShrunkTest>, Failure> {
     let FailedRun { spec, schedule, kind, simulated } = run;
     let budget = |backend| args.budget.map_or(default_budget(backend), SignedDuration::unsigned_abs);
     let jobs = args.jobs.map(usize::from);
 
-    let backend = if *simulated { results.backend() } else { BackendKind::Simulation };
-    if !args.real && (backend == BackendKind::Programs || sim::can_simulate(spec)) {
+    let backend = if *simulated {
+        results.backend()
+    } else if args.sim {
+        sim::backend_for(spec)
+    } else {
+        BackendKind::Simulation
+    };
+    if !args.real && (args.sim || backend == BackendKind::Programs || sim::can_simulate(spec)) {
         let seeds = args.tries.unwrap_or(default_seeds(backend));
-        let lab = || Lab::new(backend, jobs, Folders::Temporary(args.run.clone()));
+        let lab = || Lab::new(backend, jobs, Folders::Temporary(workplace.to_owned()));
         let shrink = |findings| in_simulation(lab(), spec, schedule, findings, seeds, budget(backend));
 
         let mut outcome = shrink(kind.clone());
@@ -151,14 +174,14 @@ fn search(args: &ShrinkArgs, run: &FailedRun, results: &Results) -> Result<Optio
             outcome = shrink(main);
         }
 
-        if matches!(outcome, Ok(Some(_))) || interrupt::requested() {
+        if args.sim || matches!(outcome, Ok(Some(_))) || interrupt::requested() {
             return outcome;
         }
         terminal::print_status("the simulation does not show this failure, so real processes are used\n");
     }
 
     let tries = args.tries.unwrap_or(DEFAULT_TRIES);
-    let lab = Lab::clusters(jobs.unwrap_or(1), &args.run.join("tries"));
+    let lab = Lab::clusters(jobs.unwrap_or(1), &workplace.join("tries"));
     let goal = Goal::Findings(results.main_findings());
     let shrinker = Shrinker::new(lab, goal, Origin::Test { tries }, budget(BackendKind::Processes));
     smallest(shrinker, &Original { spec, schedule, moment: results.moment() })

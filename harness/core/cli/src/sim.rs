@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::fmt::Write as _;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ use grudge_run::{FinishedRun, programs, sim};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::console::status::StatusLine;
-use grudge_testbed::console::{interrupt, program};
+use grudge_testbed::console::{interrupt, program, width};
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
@@ -51,6 +51,9 @@ pub(super) struct SimArgs {
     /// Run every seed from A to B-1, in parallel
     #[arg(long, value_name = "A..B", value_parser = spec::parse_seeds, conflicts_with = "seed")]
     seeds: Option<Range<u64>>,
+    /// Run one seed after the other until a run is invalid
+    #[arg(long, conflicts_with = "name_folder_in")]
+    until_failure: bool,
     /// Number of seeds to run in parallel [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
@@ -74,6 +77,7 @@ pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
     let spec = args.spec.resolve(backend, None)?;
 
     match &args.seeds {
+        None if args.until_failure => run_sweep(args, &spec, backend, spec.seed..i64::MAX.cast_unsigned()),
         None => run_single(args, &spec, backend),
         Some(seeds) => run_sweep(args, &spec, backend, seeds.clone()),
     }
@@ -93,16 +97,24 @@ struct TimedRun {
 }
 
 fn simulate(args: &SimArgs, spec: &TestSpec, backend: BackendKind) -> Result<TimedRun, Failure> {
+    interrupt::install_handlers().context("cannot install signal handlers")?;
+    let status = StatusLine::new("starting the simulation");
+    let show_time = |time: Duration| match time.as_secs_f64() <= spec.time.as_secs_f64() {
+        true => status.set_step(format!("simulated {} of {:.0} s", time.as_secs(), spec.time.as_secs_f64())),
+        false => status.set_step("simulating the recovery, and checking".to_owned()),
+    };
+
     if backend == BackendKind::Simulation {
         let started = Timestamp::now();
-        let run = sim::run(spec)?;
+        let run = sim::watch(spec, sim::Study::default(), &|time| {
+            show_time(time);
+            if interrupt::requested() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
         return Ok(TimedRun { run: run.save(spec, started, &args.store)?, simulated: run.simulated, wall: run.wall });
     }
 
-    interrupt::install_handlers().context("cannot install signal handlers")?;
-    let status = StatusLine::new("simulating");
     let begun = Instant::now();
-    let run = programs::run(spec, args.spec.row_of(spec), &args.store)?;
+    let run = programs::watch(spec, args.spec.row_of(spec), &args.store, &show_time)?;
     let wall = begun.elapsed();
 
     status.set_step("writing the report, and repeating a failure".to_owned());
@@ -117,21 +129,24 @@ fn run_single(args: &SimArgs, spec: &TestSpec, backend: BackendKind) -> Result<E
         store::write(file, folder.path().as_os_str().as_bytes())?;
     }
 
-    if args.json {
-        terminal::print(&results.to_json()?);
-    } else {
-        let text = terminal::summary(&results, Some(folder.path()));
-        terminal::print(&format!("{text}{}\n", speed(simulated, wall)));
-        terminal::print(&results.environment.world.as_ref().map(WorldRecord::sentence).unwrap_or_default());
+    let shrinks = args.shrink && !Findings::of(&results.judgements).is_valid();
+    let digest = results.environment.world.as_ref().map(WorldRecord::sentence).unwrap_or_default();
+    let suggest = || {
+        if !shrinks && args.name_folder_in.is_none() {
+            super::next_step::after_run(Some(&args.spec), &results, &folder);
+        }
+    };
+
+    match args.json {
+        true => terminal::print(&results.to_json()?),
+        false => {
+            super::run_summary::print(&results, &folder, &format!("{}\n{digest}", speed(simulated, wall)), suggest)
+        }
     }
 
-    if args.shrink && !Findings::of(&results.judgements).is_valid() {
-        interrupt::install_handlers().context("cannot install signal handlers")?;
+    if shrinks {
         save_reduced_test(spec, &results, &folder, shrink::default_budget(backend))?;
-    } else if !args.json && args.name_folder_in.is_none() {
-        super::next_step::after_run(args.spec.plain_system(), &results, &folder);
     }
-
     Ok(Exit::from(&results.verdict))
 }
 
@@ -148,7 +163,8 @@ fn save_reduced_test(spec: &TestSpec, results: &Results, folder: &RunFolder, bud
     let file = folder.path().join(small_test::FILE_NAME);
     store::write(&file, small.text()?.as_bytes())?;
     grudge_reports::rewrite(folder)?;
-    terminal::print_status(&format!("reduced test: {} sim {}\n", program::name(), store::relative(&file)));
+    let command = format!("{} sim {}", program::name(), store::relative(&file));
+    terminal::print_status(&format!("{}\n", width::command("reduced test", &command)));
     Ok(())
 }
 
@@ -158,13 +174,14 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
     let wanted = seeds.end - seeds.start;
+    let of_wanted = if args.seeds.is_some() { format!(" of {wanted}") } else { String::new() };
     let status = StatusLine::new("starting");
     let done = Cell::new(0);
     let not_valid = Cell::new(0);
 
     let series = Series {
         spec,
-        until_failure: false,
+        until_failure: args.until_failure,
         arguments: Vec::new(),
         store: &args.store,
         on_result: &|result, judgements| {
@@ -174,9 +191,9 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
 
                 // With --json, standard output has nothing but the summary.
                 let text = failure_message(result, judgements);
-                status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+                status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print_fitted(&text) });
             }
-            status.set_step(format!("{} of {wanted} seeds, {} not valid", done.get(), not_valid.get()));
+            status.set_step(format!("{}{of_wanted} seeds, {} not valid", done.get(), not_valid.get()));
         },
         on_error: &|SeedError { seed, error }| {
             done.set(done.get() + 1);
@@ -190,7 +207,7 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
 
     match args.json {
         true => terminal::print_json(&results.summary(spec))?,
-        false => terminal::print(&summary(spec, &results, begun.elapsed())),
+        false => terminal::print_fitted(&summary(spec, &results, begun.elapsed())),
     }
 
     if args.shrink {
@@ -204,8 +221,9 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
     if !results.errors.is_empty() && !matches!(worst, Verdict::Invalid { .. }) && !interrupt::requested() {
         return Ok(Exit::HarnessFailed);
     }
-    if done.get() < wanted {
-        let reason = format!("interrupted: {} of {wanted} seeds were run", done.get());
+    let has_found_failure = args.until_failure && matches!(worst, Verdict::Invalid { .. });
+    if done.get() < wanted && !has_found_failure {
+        let reason = format!("interrupted: {}{of_wanted} seeds were run", done.get());
         terminal::print_error(&reason);
         worst = worst.worst(Verdict::Unknown { reason });
     }
@@ -257,7 +275,7 @@ fn failure_message(result: &SeedResult, judgements: &[CheckRecord]) -> String {
         let _ = writeln!(text, "  {}: {}: {line}", judgement.checker, judgement.verdict.name());
     }
 
-    let _ = writeln!(text, "  reproduce: {}", reproduce_command(result.seed, std::env::args()));
+    let _ = writeln!(text, "{}", width::command("  reproduce", &reproduce_command(result.seed, std::env::args())));
     if let Some(folder) = &result.folder {
         let _ = writeln!(text, "  run: {}", store::relative(folder.path()));
     }
@@ -270,9 +288,11 @@ fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> Strin
     let mut args = args.into_iter().skip(1);
     while let Some(word) = args.next() {
         let name = word.split('=').next().unwrap_or_default();
-        if !matches!(name, "--seeds" | "--jobs" | "--shrink") {
+        let is_switch = matches!(name, "--shrink" | "--until-failure");
+
+        if !is_switch && !matches!(name, "--seeds" | "--seed" | "--jobs") {
             words.push(quoted(&word));
-        } else if name == word && name != "--shrink" {
+        } else if name == word && !is_switch {
             // Without `=`, the value of the dropped flag is the next word.
             args.next();
         }

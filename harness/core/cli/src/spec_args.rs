@@ -10,6 +10,7 @@ use clap::Args;
 use clap::builder::TypedValueParser;
 use grudge_campaign::explore::SearchRequest;
 use grudge_campaign::suite::museum::planted;
+use grudge_reports::small_test::Evidence;
 use grudge_run::{Unsupported, sim};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
@@ -18,10 +19,12 @@ use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::spec::{Overrides, TestFile, TestSpec, fresh_seed, open_system, warn_of_mistakes};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
+use grudge_testbed::store::{did_you_mean_file, file_mistake};
 use grudge_testbed::system::{System, SystemRef, Version, compose, is_path};
 use toml::Table;
 
 use super::heading;
+use super::other_file::{self, FileKind};
 
 #[derive(Debug, Args)]
 pub(super) struct SpecArgs {
@@ -35,13 +38,13 @@ pub(super) struct SpecArgs {
     another: Option<String>,
     /// The operations that clients run, and how they are checked (see `grudge list workloads`) [default: the
     /// system's own, mostly register]
-    #[arg(long, value_name = "W", help_heading = heading::LOAD)]
+    #[arg(short, long, value_name = "W", help_heading = heading::LOAD)]
     workload: Option<String>,
     /// The faults to draw from, separated by commas: a kind (`kill`), one form of it (`kill:leader`), one injected at a
     /// failpoint (`kill@zab-established`), or `usual` (partition, pause and kill; state machines: all), `all` or `none`;
-    /// see `grudge list faults` [default: usual]
-    #[arg(long, value_name = "F,…", help_heading = heading::FAULTS)]
-    faults: Option<FaultSet>,
+    /// see `grudge list faults`; can be repeated [default: usual]
+    #[arg(long, aliases = ["fault", "nemesis"], value_name = "F,…", help_heading = heading::FAULTS)]
+    faults: Vec<FaultSet>,
     /// Seed of all random choices: operations, faults and their times [default: random, printed with the result]
     #[arg(long, value_name = "S", allow_negative_numbers = true)]
     seed: Option<u64>,
@@ -77,7 +80,7 @@ impl SpecArgs {
             system: system.name.clone(),
             another: None,
             workload: system.workload.clone(),
-            faults,
+            faults: Vec::from_iter(faults),
             seed,
             options,
             client: None,
@@ -109,7 +112,7 @@ impl SpecArgs {
         }
 
         // A test has either random faults or a script.
-        if self.faults.is_some() {
+        if !self.faults.is_empty() {
             spec.script.clear();
         }
 
@@ -179,13 +182,19 @@ impl SpecArgs {
         (!is_changed && self.names_system()).then_some(&self.system)
     }
 
+    /// Returns true if the test is one that shrinking has written.
+    pub(super) fn is_small_test(&self) -> bool {
+        Path::new(&self.system).is_file()
+            && fs::read_to_string(&self.system).is_ok_and(|text| Evidence::read(&text).is_some())
+    }
+
     fn names_system(&self) -> bool {
         matches!(self.requested_test(), Ok(RequestedTest::System(_)))
     }
 
     /// Returns the faults of `--faults`, or else those of a test file that has `usual` or `all`.
     fn fault_set(&self) -> Option<FaultSet> {
-        self.faults.clone().or_else(|| match self.requested_test() {
+        self.faults.iter().cloned().reduce(FaultSet::and).or_else(|| match self.requested_test() {
             Ok(RequestedTest::Test(file)) => file.fault_set.clone(),
             _ => None,
         })
@@ -241,7 +250,9 @@ impl SpecArgs {
             return Ok(requested);
         }
 
-        let requested = self.read_argument()?;
+        let requested = self.read_argument();
+        let requested =
+            requested.map_err(|failure| other_file::explained(failure, Path::new(&self.system), FileKind::Test))?;
         Ok(self.requested.get_or_init(|| requested))
     }
 
@@ -288,9 +299,13 @@ impl RequestedTest {
         }
 
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let text = fs::read_to_string(path).map_err(|error| invalid(&error))?;
+        let meant = if path.exists() { String::new() } else { did_you_mean_file(path) };
+        let text = fs::read_to_string(path).map_err(|error| invalid(&format!("{error}{meant}")))?;
         let is_test = !compose::is_compose_file(path)
-            && text.parse::<Table>().map_err(|error| invalid(&error))?.contains_key("system");
+            && text
+                .parse::<Table>()
+                .map_err(|error| invalid(&file_mistake::of_toml(&error, &text)))?
+                .contains_key("system");
 
         if !is_test {
             let system = System::parse(path, &text)?;
@@ -305,13 +320,22 @@ impl RequestedTest {
         Ok(RequestedTest::Test(Box::new(file)))
     }
 
-    /// Rejects an unknown system if its name resembles a script's. The many rows that begin with the name of a
-    /// system must not hide that system.
+    /// Rejects an unknown system if its name resembles that of a file or a script. The many rows that begin with the name
+    /// of a system must not hide that system.
     fn check_name(word: &str) -> Result<(), Failure> {
+        if System::named(word).is_ok() {
+            return Ok(());
+        }
+
+        let meant_file = if Path::new(word).exists() { String::new() } else { did_you_mean_file(Path::new(word)) };
+        if !meant_file.is_empty() {
+            return Err(Failure::BadArguments(format!("there is no system or file `{word}`{meant_file}")));
+        }
+
         let tests = BundledFile::of(BundledKind::Script).chain(BundledFile::of(BundledKind::Row));
         let scripts = bundled::similar(word, tests.map(|script| script.name));
         let systems = bundled::similar(word, BundledFile::of(BundledKind::System).map(|system| system.name));
-        if scripts.is_empty() || System::named(word).is_ok() || (!systems.is_empty() && scripts.len() > systems.len()) {
+        if scripts.is_empty() || (!systems.is_empty() && scripts.len() > systems.len()) {
             return Ok(());
         }
 

@@ -28,6 +28,7 @@ use grudge_testbed::spec::{self, fresh_seed};
 use jiff::{SignedDuration, Timestamp};
 
 use super::merge::{self, MergeArgs, SuiteOutput};
+use super::other_file::{self, FileKind};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -59,6 +60,9 @@ pub(super) struct SuiteArgs {
     /// Run the tests in simulation: as state machines if all systems have one, and otherwise as programs
     #[arg(long)]
     sim: bool,
+    /// Run the tests on real processes, as is the default
+    #[arg(long, conflicts_with = "sim")]
+    real: bool,
     /// With --sim, run the programs of built-in replicas, and not their state machines
     #[arg(long, requires = "sim")]
     programs: bool,
@@ -108,13 +112,15 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
 
     let file = args.file.as_ref().expect("it is required without a subcommand");
     let world = World::from(args.backend(file));
-    let suite = Suite::read_for(world, file, args.seed.unwrap_or_else(fresh_seed))?;
+    let suite = Suite::read_for(world, file, args.seed.unwrap_or_else(fresh_seed));
+    let suite = suite.map_err(|failure| other_file::explained(failure, file, FileKind::Suite))?;
     let tests = selected_tests(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));
         return Ok(Exit::Valid);
     }
 
+    super::output::check_summary(args.output.summary.as_deref())?;
     let earlier = args.output.earlier(&suite.name, args.shard.map(|_| suite.seed))?;
 
     if suite.when_missing == WhenMissing::Fail {
@@ -224,7 +230,7 @@ fn perform(
         let store = folder.join(&test.name);
         let mut lab = Lab::new(world, Some(1), Folders::Lasting(store.clone()));
         let outcome = child::run_in(&mut lab, test, suite.when_missing, &store, &stop);
-        museum::remove_data(test, &outcome, &store);
+        child::remove_data(test, &outcome, &store);
         outcome
     };
 

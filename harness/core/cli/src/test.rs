@@ -105,9 +105,14 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
         store::write(file, folder.path().as_os_str().as_bytes())?;
     }
 
-    terminal::print(&if args.json { results.to_json()? } else { terminal::summary(&results, Some(folder.path())) });
-    if !args.json && args.name_folder_in.is_none() {
-        super::next_step::after_run(args.spec.plain_system(), &results, &folder);
+    let suggest = || {
+        if args.name_folder_in.is_none() {
+            super::next_step::after_run(Some(&args.spec), &results, &folder);
+        }
+    };
+    match args.json {
+        true => terminal::print(&results.to_json()?),
+        false => super::run_summary::print(&results, &folder, "", suggest),
     }
     Ok(Exit::from(&results.verdict))
 }
@@ -132,7 +137,7 @@ fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Resu
         on_result: &|run, _| {
             // With --json, standard output has nothing but the summary.
             let text = terminal::escaped(&result_line(run));
-            status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print(&text) });
+            status.above(|| if args.json { terminal::print_status(&text) } else { terminal::print_fitted(&text) });
         },
         on_error: &|SeedError { seed, error }| {
             status.above(|| terminal::print_error(&format!("seed {seed} could not be run: {error}")));

@@ -1,5 +1,7 @@
 //! What to tell the author of a system's file whose cluster does not start.
 
+use std::path::Path;
+
 use anyhow::anyhow;
 use grudge_testbed::cluster::ClusterError;
 use grudge_testbed::console::exit::Failure;
@@ -21,11 +23,15 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
     let was_reached = was_asked && system.leader.as_ref().is_none_or(|leader| leader.command.is_empty());
 
     if misses_file(error) && !was_reached && system.roles.fixed_size().is_none() && !system.has_images() {
-        advice.push(
-            "A node starts in a folder of its own. Begin the paths of your files with {here}, which is the folder of \
-             the system's file, or let a script change to it first."
+        let remedy = match unanchored_file(system) {
+            Some(file) => {
+                format!("Write \"{{here}}/{file}\" in `command`, where {{here}} is the folder of the system's file.")
+            }
+            None => "Begin the paths of your files with {here}, which is the folder of the system's file, or let a \
+                     script change to it first."
                 .to_owned(),
-        );
+        };
+        advice.push(format!("A node starts in a folder of its own. {remedy}"));
     }
 
     if matches!(error, ClusterError::NotServing { .. }) {
@@ -41,6 +47,13 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
         );
     }
     advice
+}
+
+/// Returns a word of the command that is the relative path of a file beside the system's.
+fn unanchored_file(system: &System) -> Option<&str> {
+    let folder = system.own_folder()?;
+    let word = system.command.iter().find(|word| Path::new(word).is_relative() && folder.join(word).is_file())?;
+    Some(word.trim_start_matches("./"))
 }
 
 /// Returns true if a program was not found, or has logged that a file was not.

@@ -34,7 +34,7 @@ static REGISTERED: LazyLock<Result<(), String>> = LazyLock::new(|| {
     harness().register()
 });
 
-/// A run that has ended with a verdict. It is displayed as the summary that the command line prints.
+/// A run that has ended with a verdict. It is displayed as the summary that the command line prints with `-v`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TestRun {

@@ -50,9 +50,7 @@ pub fn serve(folder: &Path) -> anyhow::Result<()> {
     };
 
     // `fusermount`, which an ordinary user needs outside a sandbox, may permit the latter only.
-    let session = mount(SessionACL::All)
-        .or_else(|_| mount(SessionACL::Owner))
-        .with_context(|| format!("cannot mount the filesystem for disk faults over {}", folder.display()))?;
+    let session = mount(SessionACL::All).or_else(|_| mount(SessionACL::Owner)).context("FUSE cannot be used")?;
     shared.mounted(session.notifier());
 
     let session = session.spawn().context("cannot start the filesystem for disk faults")?;

@@ -187,6 +187,9 @@ pub fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
                 let nodes = distinct(targets.iter().map(String::as_str).collect());
                 format!("{} {} {state}", listed(&nodes), verb(nodes.len()))
             }
+            None if span.kind == FaultKind::Disk.name() && !span.targets().is_empty() => {
+                format!("the disk of {} {} faulty", listed(&span.targets()), verb(1))
+            }
             None if span.is_momentary() => {
                 let targets = span.targets();
                 let place = if targets.is_empty() { String::new() } else { format!(" at {}", listed(&targets)) };

@@ -97,10 +97,10 @@ pub(super) fn noun(span: &FaultSpan) -> &'static str {
 }
 
 impl ToldFault<'_> {
-    /// Says what was done, at which occasion, and when it ended. `is_fatal` is set if its node crashed at the restart.
-    pub(super) fn sentences(&self, is_fatal: bool) -> String {
+    /// Says what was done, and when it ended. `is_fatal` is set if its node crashed at the restart.
+    pub(super) fn sentences(&self, is_fatal: bool, tells_occasion: bool) -> String {
         let span = self.span;
-        let occasion = self.recorded.filter(|recorded| recorded.when.fires_at_node());
+        let occasion = self.recorded.filter(|recorded| tells_occasion && recorded.when.fires_at_node());
         let occasion = occasion.map(|recorded| format!(" It was timed to come {}.", prose(&recorded.when.to_string())));
 
         let end = match span.end {

@@ -9,7 +9,7 @@ use grudge_testbed::console::text::plain;
 const HARMLESS: &str = ".,;:()'\"-/%+=?→…";
 
 /// Formats text as a code span.
-pub(super) fn code(text: &str) -> String {
+pub fn code(text: &str) -> String {
     let text = plain(&text.replace('\n', " "));
     let ticks = "`".repeat(longest_ticks(&text) + 1);
     let space = if text.is_empty() || text.starts_with('`') || text.ends_with('`') { " " } else { "" };
@@ -17,7 +17,7 @@ pub(super) fn code(text: &str) -> String {
 }
 
 /// Formats lines as a code block that none of them can end.
-pub(super) fn fenced(language: &str, text: &str) -> String {
+pub fn fenced(language: &str, text: &str) -> String {
     let fence = "`".repeat(longest_ticks(text).max(2) + 1);
     format!("{fence}{language}\n{}\n{fence}", text.trim_end_matches('\n'))
 }
@@ -29,7 +29,7 @@ pub(super) fn folded(title: &str, blocks: &str) -> String {
 
 /// Formats a sentence that quotes foreign text, as a part of one line. What stands between backticks stays code, and each
 /// other word that could be markup becomes code.
-pub(super) fn prose(text: &str) -> String {
+pub fn prose(text: &str) -> String {
     let text = plain(&text.replace('\n', " "));
     words(&text).into_iter().map(word).collect::<Vec<_>>().join(" ")
 }

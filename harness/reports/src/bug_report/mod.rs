@@ -3,9 +3,10 @@
 //! Its reader has never heard of Grudge and does not have the run's folder. So it speaks of clients, requests and steps
 //! where the run has processes, operations and events, explains each fault, and contains the test.
 
+mod account;
 mod faults;
 mod logs;
-mod markdown;
+pub mod markdown;
 mod observation;
 mod operation;
 mod promise;
@@ -32,10 +33,12 @@ use super::headline::{from_first_word, named_anomaly};
 use super::html::RunView;
 use super::lead_up::LeadUp;
 use super::row_result::{RowOutcome, RowResult};
-use super::{CheckRecord, FailureClass, FaultSpan, Results, triage};
+use super::{CheckRecord, FailureClass, FaultSpan, Results};
+pub use account::Account;
 use markdown::{code, prose};
-use promise::Promise;
+pub(crate) use promise::Promise;
 pub use reproducer::Reproducer;
+pub use story::Detail;
 use story::Story;
 
 /// The most kinds of faults that the title names.
@@ -53,7 +56,7 @@ static NODE_FOLDER: LazyLock<Regex> =
 struct FailedRun<'r> {
     results: &'r Results,
     folder: &'r Path,
-    /// The check that decides the verdict.
+    /// The check that reports lead with.
     record: &'r CheckRecord,
     check: CheckId,
     witness: &'r Witness,
@@ -82,29 +85,11 @@ pub fn of_stored(results: &Results, folder: &RunFolder) -> Result<String> {
 }
 
 /// Returns the report of a run, unless that is not invalid.
-pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> Result<String> {
-    let (record, witness) =
-        triage::decisive(&results.judgements).zip(results.witness()).context("the run is not invalid")?;
-    let lead_up = LeadUp::of(results, lanes);
-    let period = results.period(&witness.events, lead_up.moment);
-    let system = results.spec.configured_system().ok();
+pub(super) fn text(view: &RunView<'_>) -> Result<String> {
+    let run = FailedRun::of(view).context("the run is not invalid")?;
+    let FailedRun { results, folder, .. } = run;
 
-    let run = FailedRun {
-        results,
-        folder,
-        record,
-        check: CheckId::named(&record.checker),
-        witness,
-        suspects: results.suspects(&period),
-        period,
-        calls,
-        promise: Promise::of(record, &results.spec),
-        lead_up,
-        mask: system.as_ref().map(|system| system.publication().log_mask()).unwrap_or_default(),
-        system,
-    };
-
-    let story = Story::of(&run);
+    let story = Story::of(&run, Detail::FULL);
     let mut blocks = vec![
         format!("# {}: {}", run.system_name(), run.title()),
         format!("**Expected:** {}", run.promise.sentence),
@@ -127,7 +112,31 @@ pub(super) fn text(&RunView { results, calls, lanes, folder }: &RunView<'_>) -> 
     Ok(blocks.join("\n\n") + "\n")
 }
 
-impl FailedRun<'_> {
+impl<'r> FailedRun<'r> {
+    /// Returns none unless the run is invalid.
+    fn of(&RunView { results, calls, lanes, folder }: &RunView<'r>) -> Option<FailedRun<'r>> {
+        let record = results.leading_check()?;
+        let witness = results.witness()?;
+        let lead_up = LeadUp::of(results, lanes);
+        let period = results.period(&witness.events, lead_up.moment);
+        let system = results.spec.configured_system().ok();
+
+        Some(FailedRun {
+            results,
+            folder,
+            record,
+            check: CheckId::named(&record.checker),
+            witness,
+            suspects: results.suspects(&period),
+            period,
+            calls,
+            promise: Promise::of(record, &results.spec),
+            lead_up,
+            mask: system.as_ref().map(|system| system.publication().log_mask()).unwrap_or_default(),
+            system,
+        })
+    }
+
     /// Returns the second at which the counterexample begins, or the first fault that is told.
     fn beginning(&self) -> f64 {
         self.suspects.iter().map(|span| span.start).fold(*self.period.start(), f64::min)

@@ -11,6 +11,8 @@ use crate::plot::seconds;
 
 /// The most characters of a value or an error.
 const MAX_CHARS: usize = 200;
+/// The same for a screen.
+const MAX_BRIEF_CHARS: usize = 70;
 
 /// Puts the operations of one counterexample into words.
 pub(super) struct OperationWords<'w> {
@@ -18,6 +20,8 @@ pub(super) struct OperationWords<'w> {
     pub mask: &'w SecretMask,
     /// True if the check has found a read that misses a write.
     pub misses_write: bool,
+    /// True to give versions, and more of long values.
+    pub is_thorough: bool,
 }
 
 impl OperationWords<'_> {
@@ -73,7 +77,8 @@ impl OperationWords<'_> {
         let at = format!("at {:.3} s", seconds(end.time));
         let node = end.node.as_deref().or(call.first.node.as_deref()).map_or_else(|| "It".to_owned(), prose);
         let error = end.error.as_ref().map(|error| format!(" with {}", self.text(error))).unwrap_or_default();
-        let version = end.version.map(|version| format!(", with version {version}")).unwrap_or_default();
+        let version = end.version.filter(|_| self.is_thorough);
+        let version = version.map(|version| format!(", with version {version}")).unwrap_or_default();
 
         match end.kind {
             Kind::Fail => format!("This failed {at}{error}."),
@@ -107,6 +112,6 @@ impl OperationWords<'_> {
     }
 
     fn text(&self, text: &str) -> String {
-        code(&shortened(&self.mask.apply(text), MAX_CHARS))
+        code(&shortened(&self.mask.apply(text), if self.is_thorough { MAX_CHARS } else { MAX_BRIEF_CHARS }))
     }
 }

@@ -10,7 +10,7 @@ use crate::CheckRecord;
 use super::markdown::{code, prose};
 
 /// What a check expects.
-pub(super) struct Promise {
+pub(crate) struct Promise {
     /// The name of a violation that has none of its own.
     pub breach: &'static str,
     /// Markdown.
@@ -200,10 +200,15 @@ const ENTRIES: &[Entry] = &[
 const OF_ANOMALIES: &[Entry] = &[
     entry(&["too many messages"], "too many messages", "Nodes send no more messages than the test allows."),
     entry(&["too slow"], "messages spread too slowly", "Messages reach all nodes as soon as the test demands."),
+    entry(
+        &["forgotten state"],
+        "a node has forgotten its state",
+        "After a restart, a node still knows the terms, votes and entries that it had saved.",
+    ),
 ];
 
 impl Promise {
-    pub(super) fn of(record: &CheckRecord, spec: &TestSpec) -> Promise {
+    pub(crate) fn of(record: &CheckRecord, spec: &TestSpec) -> Promise {
         let check = record.checker.as_str();
         if let Some(level) = check.strip_suffix(" transactions").or(check.strip_suffix(" predicates")) {
             return Promise { breach: "isolation anomaly", sentence: isolation(level, spec), is_built_in: true };
@@ -215,7 +220,7 @@ impl Promise {
 
         let begins_with =
             |name: &&str| check.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
-        let anomaly = record.anomaly.as_deref().filter(|_| check == "messages");
+        let anomaly = record.anomaly.as_deref().filter(|_| ["messages", "replicas"].contains(&check));
         let of_anomaly = OF_ANOMALIES.iter().find(|entry| anomaly.is_some_and(|name| entry.checks.contains(&name)));
 
         match of_anomaly.or_else(|| ENTRIES.iter().find(|entry| entry.checks.iter().any(begins_with))) {

@@ -2,6 +2,9 @@
 //!
 //! Simulated runs have no recorded requests and answers, so their steps only name operations and values.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use grudge_checkers::diagnosis::ReadAnomaly;
 use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Operation, Outcome, Process};
@@ -19,18 +22,38 @@ use crate::calls::{self, Transcripts, WitnessCall};
 use crate::plot::seconds;
 use crate::suspects::ShownFaults;
 
-/// The most faults that are told one by one.
-const MAX_FAULTS: usize = 12;
-/// The most operations that are told: the first third of them from the beginning, and the others from the end.
-const MAX_OPERATIONS: usize = 12;
 /// The most operations that are told of those that a crash has cut off, and how long before it they may have ended.
 const MAX_UNANSWERED: usize = 2;
 const CRASH_DELAY: f64 = 0.5;
-/// The most changes of leader that are told, counted from the end.
-const MAX_LEADERS: usize = 3;
+
+/// How much of a failure is told.
+#[derive(Clone, Copy)]
+pub struct Detail {
+    /// The most faults that are told one by one.
+    faults: usize,
+    /// The most operations.
+    operations: usize,
+    /// The most changes of leader, counted from the end.
+    leaders: usize,
+    /// Set to also give requests and answers, versions, the triggers of faults, and the meanings of their names.
+    is_thorough: bool,
+}
+
+impl Detail {
+    pub(super) const FULL: Detail = Detail { faults: 12, operations: 12, leaders: 3, is_thorough: true };
+
+    /// Ever shorter forms, for a screen.
+    pub const BRIEF: [Detail; 4] =
+        [Detail::brief(5, 6, 2), Detail::brief(4, 4, 1), Detail::brief(3, 3, 0), Detail::brief(2, 2, 0)];
+
+    const fn brief(faults: usize, operations: usize, leaders: usize) -> Detail {
+        Detail { faults, operations, leaders, is_thorough: false }
+    }
+}
 
 /// The steps, with the notes below them.
 pub(super) struct Story {
+    detail: Detail,
     steps: Vec<Step>,
     notes: Vec<String>,
     /// Set if the counterexample has more operations than are told.
@@ -52,8 +75,8 @@ impl Step {
 }
 
 impl Story {
-    pub(super) fn of(run: &FailedRun<'_>) -> Story {
-        let mut story = Story { steps: Vec::new(), notes: Vec::new(), leaves_out_requests: false };
+    pub(super) fn of(run: &FailedRun<'_>, detail: Detail) -> Story {
+        let mut story = Story { detail, steps: Vec::new(), notes: Vec::new(), leaves_out_requests: false };
         story.add_faults(run);
         story.add_leaders(run);
         story.add_operations(run);
@@ -66,15 +89,15 @@ impl Story {
     fn add_faults(&mut self, run: &FailedRun<'_>) {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
         let system = run.system.as_ref().map(|system| system.publication().portable());
-        let suspects = ShownFaults::of(run.suspects.clone(), MAX_FAULTS);
+        let suspects = ShownFaults::of(run.suspects.clone(), self.detail.faults);
 
         for &span in &suspects.shown {
             let fault = ToldFault { span, recorded: span.number.checked_sub(1).and_then(|at| schedule.faults.get(at)) };
-            let sentences = fault.sentences(run.results.has_crashed_at_restart(span));
+            let sentences = fault.sentences(run.results.has_crashed_at_restart(span), self.detail.is_thorough);
             self.steps.push(Step::at(span.start, format!("**Fault:** {sentences}")));
 
             let meaning = fault.meaning(system.as_ref()).filter(|meaning| !self.notes.contains(meaning));
-            self.notes.extend(meaning);
+            self.notes.extend(meaning.filter(|_| self.detail.is_thorough));
         }
 
         if let Some((period, words)) = suspects.others_period().zip(suspects.others_in_words()) {
@@ -98,7 +121,7 @@ impl Story {
         let beginning = run.beginning();
         let mut leaders: Vec<_> = run.lead_up.roles().filter(|role| role.kind == LaneKind::Leader).collect();
         let during = leaders.iter().take_while(|role| seconds(role.time) > beginning).count();
-        leaders.truncate(MAX_LEADERS.min(during + 1));
+        leaders.truncate(self.detail.leaders.min(during + 1));
 
         for role in leaders {
             let words = format!("{} was seen to be the leader {}", role.node, role.text);
@@ -108,17 +131,16 @@ impl Story {
 
     fn add_operations(&mut self, run: &FailedRun<'_>) {
         let all = [calls::paired(&run.witness.events), unanswered_at_crash(run)].concat();
-        let mut told = all.clone();
-        if told.len() > MAX_OPERATIONS {
-            let first_untold = MAX_OPERATIONS / 3;
-            let untold = told.drain(first_untold..first_untold + all.len() - MAX_OPERATIONS).count();
-            self.notes.push(format!("Left out: {} in the middle.", counted(untold, "further request")));
+        let told = most_telling(&all, &run.witness.reason, self.detail.operations);
+        if told.len() < all.len() {
+            let untold = counted(all.len() - told.len(), "further request");
+            self.notes.push(format!("Left out: {untold} in the middle."));
             self.leaves_out_requests = true;
         }
 
-        let transcripts = Transcripts::read(run.folder, &told);
+        let transcripts = Transcripts::read(run.folder, if self.detail.is_thorough { &told } else { &[] });
         let misses_write = Finding::of(run.record).read_anomaly().is_some_and(ReadAnomaly::misses_write);
-        let words = OperationWords { calls: &all, mask: &run.mask, misses_write };
+        let words = OperationWords { calls: &all, mask: &run.mask, misses_write, is_thorough: self.detail.is_thorough };
         for call in &told {
             let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.public(text))));
             self.steps.push(Step {
@@ -132,7 +154,7 @@ impl Story {
             Process::Client(number) => number >= run.results.spec.concurrency as u64,
             Process::Nemesis => false,
         };
-        if told.iter().any(is_renumbered) {
+        if self.detail.is_thorough && told.iter().any(is_renumbered) {
             self.notes.push("A client gets a new number after each request whose outcome is unknown.".to_owned());
         }
     }
@@ -163,17 +185,57 @@ impl Story {
         })
     }
 
+    /// Returns the steps with their times.
+    pub(super) fn steps(&self) -> impl Iterator<Item = String> {
+        self.steps.iter().map(|step| format!("At {:.3} s: {}", step.second, step.text))
+    }
+
+    pub(super) fn notes(&self) -> String {
+        self.notes.join(" ")
+    }
+
     /// Returns the list of steps and the paragraph of notes.
     pub(super) fn blocks(&self) -> Vec<String> {
-        let item = |(number, step): (usize, &Step)| {
+        let item = |(number, step): (usize, String)| {
             let marker = format!("{number}. ");
-            let text = step.text.replace('\n', &format!("\n{}", " ".repeat(marker.len())));
-            format!("{marker}At {:.3} s: {text}", step.second)
+            let text = step.replace('\n', &format!("\n{}", " ".repeat(marker.len())));
+            format!("{marker}{text}")
         };
 
-        let list = (1..).zip(&self.steps).map(item).collect::<Vec<_>>().join("\n");
-        [list, self.notes.join(" ")].into_iter().filter(|block| !block.is_empty()).collect()
+        let list = (1..).zip(self.steps()).map(item).collect::<Vec<_>>().join("\n");
+        [list, self.notes()].into_iter().filter(|block| !block.is_empty()).collect()
     }
+}
+
+/// Chooses at most so many operations. Those that the reason of the check cites are left out last.
+fn most_telling<'w>(all: &[WitnessCall<'w>], reason: &str, max: usize) -> Vec<WitnessCall<'w>> {
+    let cited = RefCell::new(BTreeSet::new());
+    mentions::replace(reason, |mention| {
+        if let Mention::Event(index) | Mention::Events(index, _) = mention {
+            cited.borrow_mut().insert(index);
+        }
+        None
+    });
+
+    let cited = cited.into_inner();
+    let is_cited = |call: &WitnessCall<'_>| {
+        cited.contains(&call.first.index) || call.completion.is_some_and(|end| cited.contains(&end.index))
+    };
+    let (mut told, others): (Vec<_>, Vec<_>) = all.iter().copied().partition(is_cited);
+
+    told = both_ends(told, max);
+    told.extend(both_ends(others, max - told.len()));
+    told.shared_sort_by_key(|call| call.first.index);
+    told
+}
+
+/// Keeps at most so many: a third of them from the beginning, and the others from the end.
+fn both_ends<T>(mut all: Vec<T>, max: usize) -> Vec<T> {
+    if all.len() > max {
+        let first_left_out = max.div_ceil(3);
+        all.drain(first_left_out..first_left_out + all.len() - max);
+    }
+    all
 }
 
 /// Returns the first operations that a node had taken after its last fault, and did not answer since it crashed. One of

@@ -3,7 +3,7 @@
 use grudge_checkers::jepsen::atomic_commit::blocking_windows;
 use maud::{Markup, html};
 
-use super::plots::figure;
+use super::layout::figure;
 use super::view::RunView;
 use crate::plot::{self, Wait};
 

@@ -12,13 +12,13 @@ use grudge_testbed::finding::Finding;
 use maud::{Markup, PreEscaped, html};
 use serde_json::Value;
 
-use super::layout::{badge, left_out, table};
+use super::layout::{badge, folding, left_out, table};
 use super::requests;
 use super::text::{reason, sentence};
 use super::view::RunView;
 use crate::plot::{fault_colour, seconds};
 use crate::suspects::ShownFaults;
-use crate::{CheckRecord, Results, triage};
+use crate::{CheckRecord, Results};
 
 /// Only this many events of a counterexample are shown, counted from its end.
 const MAX_EVENTS: usize = 80;
@@ -33,33 +33,33 @@ const RELATIONS: &str = "An arrow leads from a transaction to one that must come
                          the first wrote. ww: the second has overwritten the first, or appended after it. rw: the first \
                          has read the state before the write of the second. No serial order follows all arrows.";
 
-/// Renders the check that decides the verdict.
-pub(super) fn decisive(run: &RunView<'_>) -> Markup {
-    section("What went wrong", run, triage::decisive(&run.results.judgements).into_iter().collect())
+/// Renders the check that reports lead with.
+pub(super) fn leading(run: &RunView<'_>) -> Markup {
+    section("What went wrong", false, run, run.results.leading_check().into_iter().collect())
 }
 
 /// Renders the other checks that count and have failed.
 pub(super) fn failed(run: &RunView<'_>) -> Markup {
-    let all = &run.results.judgements;
-    let others = all.iter().filter(|record| has_failed(record) && triage::decisive(all) != Some(record));
-    section("Further findings", run, others.collect())
+    let leading = run.results.leading_check();
+    let others = run.results.judgements.iter().filter(|record| has_failed(record) && leading != Some(record));
+    section("Further findings", run.has_violation(), run, others.collect())
 }
 
 /// Renders the checks that passed or are only informational.
 pub(super) fn others(run: &RunView<'_>) -> Markup {
-    section("Checks", run, run.results.judgements.iter().filter(|record| !has_failed(record)).collect())
+    let checks = run.results.judgements.iter().filter(|record| !has_failed(record));
+    section("Checks", run.has_violation(), run, checks.collect())
 }
 
 fn has_failed(record: &CheckRecord) -> bool {
     !record.finding && record.verdict != Verdict::Valid
 }
 
-fn section(title: &str, run: &RunView<'_>, checks: Vec<&CheckRecord>) -> Markup {
-    html! {
-        @if !checks.is_empty() {
-            section { h2 { (title) } @for record in checks { (judgement(record, run)) } }
-        }
+fn section(title: &str, is_secondary: bool, run: &RunView<'_>, checks: Vec<&CheckRecord>) -> Markup {
+    if checks.is_empty() {
+        return Markup::default();
     }
+    folding(title, is_secondary, html! { @for record in checks { (judgement(record, run)) } })
 }
 
 fn judgement(record: &CheckRecord, run: &RunView<'_>) -> Markup {
@@ -101,9 +101,11 @@ fn counterexample(record: &CheckRecord, whole: &Witness, results: &Results) -> M
     let checker =
         Checker::all().find(|checker| matches!(checker, Checker::Linearizable(_)) && checker.title() == record.checker);
 
+    let wrong = results.last_event_of(record).map(|event| event.index);
+
     html! {
         @if !witness.events.is_empty() {
-            (fitted(&timeline::with_bands(&witness, checker, &bands(&whole.events, results))))
+            (fitted(&timeline::with_wrong_answer(&witness, checker, &bands(&whole.events, results), wrong)))
             p.quiet {
                 "Events are in their order, not to scale. An arrow means: returned before the other began. "
                 @if checker.is_some() { "Numbers mark a legal order of these operations without the red one. " }

@@ -3,7 +3,7 @@
 use grudge_testbed::console::names::capitalized;
 use maud::{Markup, html};
 
-use super::plots::figure;
+use super::layout::figure;
 use super::text::sentence;
 use super::view::RunView;
 use crate::explanation::{Curve, Explanation, Needs, WrongStep};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use grudge_testbed::console::names::shortened;
 use maud::{Markup, html};
 
-use super::layout::{left_out, swatch, table};
+use super::layout::{folding, left_out, swatch, table};
 use super::text::sentence;
 use super::view::RunView;
 use crate::fault_words::FaultRow;
@@ -15,22 +15,23 @@ use crate::{RecordedReceipt, Results};
 
 const MAX_FAULTS: usize = 300;
 
-pub(super) fn section(RunView { results, .. }: &RunView<'_>) -> Markup {
+pub(super) fn section(run: &RunView<'_>) -> Markup {
+    let results = run.results;
+
     // If there are too many faults, those that lead up to the violation are shown.
     let rows = FaultRow::of(&results.faults);
-    let before = results.moment().map_or(0, |moment| rows.partition_point(|row| row.span.start <= moment));
+    let before = results.first_moment().map_or(0, |moment| rows.partition_point(|row| row.span.start <= moment));
     let shown = rows.iter().skip(before.saturating_sub(MAX_FAULTS)).take(MAX_FAULTS);
     let titles = ["fault", "from", "to", "ok", "fail", "info", "proof"];
 
     html! {
         @if !results.faults.is_empty() {
-            section {
-                h2 { "Faults" }
+            (folding("Faults", run.has_violation(), html! {
                 (by_kind(results))
                 p.quiet { "Where faults overlap, an operation is counted for each of them." }
                 (table(&titles, html! { @for faults in shown { (row(faults)) } }))
                 (left_out(MAX_FAULTS, rows.len(), "results.json"))
-            }
+            }))
         }
     }
 }

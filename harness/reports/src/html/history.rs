@@ -76,8 +76,8 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
                 p.shown role="status" {}
                 p.pointed { code {} }
                 p.quiet {
-                    "A row is a worker. Green succeeded, amber failed, grey is unknown, and red belongs to the "
-                    "counterexample. Drag or use the arrow keys to move. Zoom with + and −, a double click, or the wheel "
+                    "A row is a worker. Green succeeded, amber failed, grey is unknown, and red is the wrong answer. The "
+                    "operations of the counterexample have a thick frame. Drag or use the arrow keys to move. Zoom with + and −, a double click, or the wheel "
                     "and Ctrl. Point at a bar or a fault for its details."
                 }
             }
@@ -95,7 +95,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
 
 /// Returns the positions of the operations that fit. Most of them come before the violation, or before the end.
 fn shown_part(run: &RunView<'_>) -> Range<usize> {
-    let moment = run.results.moment().unwrap_or(f64::INFINITY);
+    let moment = run.results.first_moment().unwrap_or(f64::INFINITY);
     let before = run.calls.partition_point(|call| seconds(call.invoke.time) <= moment);
 
     let end = (before + MAX_OPERATIONS / 10).max(MAX_OPERATIONS).min(run.calls.len());
@@ -123,6 +123,6 @@ fn data(run: &RunView<'_>, calls: &[Operation<'_>]) -> Data {
         workers: run.results.spec.concurrency.max(1),
         witness: events.map(|event| event.index).collect(),
         culprit: run.results.last_event().map(|event| event.index),
-        moment: run.results.moment().map(microseconds),
+        moment: run.results.first_moment().map(microseconds),
     }
 }

@@ -1,11 +1,15 @@
-//! The parts that reports and the pages of `grudge serve` share.
+//! The parts that the reports of runs and searches and the pages of `grudge serve` share.
 
+use std::path::Path;
 use std::sync::LazyLock;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
+
+use crate::plot::Plot;
 
 /// The script of a report.
 const SCRIPT: &str = include_str!("page.js");
@@ -21,7 +25,7 @@ pub fn policy() -> &'static str {
     &POLICY
 }
 
-pub(super) fn script() -> Markup {
+pub fn script() -> Markup {
     html! { script { (PreEscaped(SCRIPT)) } }
 }
 
@@ -40,6 +44,46 @@ pub fn document(title: &str, header: Markup, main: Markup) -> String {
         }
     };
     page.into_string()
+}
+
+/// A part of a page, with its name in the navigation.
+pub struct LinkedPart {
+    pub label: &'static str,
+    pub content: Markup,
+}
+
+/// Renders the parts that are not empty, below a bar with a link to each.
+pub fn with_navigation(parts: &[LinkedPart]) -> Markup {
+    let shown = parts.iter().filter(|part| !part.content.0.is_empty());
+    let id = |part: &LinkedPart| format!("part-{}", part.label.to_lowercase().replace(' ', "-"));
+
+    html! {
+        nav.parts aria-label="The parts of this page" {
+            @for part in shown.clone() { a href={ "#" (id(part)) } { (part.label) } }
+        }
+        @for part in shown { div.part id=(id(part)) { (part.content) } }
+    }
+}
+
+/// Renders a section that a reader can fold. One that is secondary shows only its title at first.
+pub fn folding(title: &str, is_secondary: bool, content: Markup) -> Markup {
+    html! { section { details.folding open[!is_secondary] { summary { h2 { (title) } } (content) } } }
+}
+
+/// Renders a plot with its caption.
+pub fn figure(plot: &Plot) -> Markup {
+    html! {
+        figure {
+            figcaption.legend { b { (plot.title) } @for (name, colour) in &plot.legend { span { (swatch(colour)) " " (name) } } }
+            (plot.svg())
+        }
+    }
+}
+
+/// Returns the address of a file below the folder of a page.
+pub fn relative_link(path: &Path) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.');
+    utf8_percent_encode(&path.to_string_lossy(), ESCAPED).to_string()
 }
 
 /// Renders a verdict in its colour.
@@ -61,6 +105,6 @@ pub fn table(titles: &[impl AsRef<str>], rows: Markup) -> Markup {
 }
 
 /// Renders a note if only some of the rows are shown.
-pub(crate) fn left_out(shown: usize, all: usize, file: &str) -> Markup {
+pub fn left_out(shown: usize, all: usize, file: &str) -> Markup {
     html! { @if shown < all { p.quiet { (shown) " of " (all) " are shown; " code { (file) } " has all." } } }
 }

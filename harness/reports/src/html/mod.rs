@@ -8,6 +8,7 @@ mod explanation;
 mod faults;
 mod history;
 pub mod layout;
+mod lost_write;
 mod messages;
 mod odds;
 mod operations;
@@ -20,33 +21,51 @@ pub mod text;
 mod view;
 
 use grudge_testbed::console::names::{counted, value_name};
+use layout::LinkedPart;
 use maud::{Markup, html};
 
 use text::sentence;
 pub(super) use view::RunView;
 
-/// The sections in their order, a file each. One that does not apply to a run renders nothing.
-const SECTIONS: &[fn(&RunView<'_>) -> Markup] = &[
-    checks::decisive,
-    messages::section,
-    prelude::section,
-    system_calls::section,
-    explanation::section,
-    checks::failed,
-    bug_report::section,
-    plots::section,
-    history::section,
-    checks::others,
-    operations::section,
-    blocking::section,
-    faults::section,
-    repeat::section,
+use crate::service_names::ServiceNames;
+
+/// A part of the page. One that does not apply to a run renders nothing, and has no link.
+struct Part {
+    /// Its name in the navigation.
+    label: &'static str,
+    render: fn(&RunView<'_>) -> Markup,
+}
+
+const fn part(label: &'static str, render: fn(&RunView<'_>) -> Markup) -> Part {
+    Part { label, render }
+}
+
+/// The parts in their order, a file each.
+const PARTS: &[Part] = &[
+    part("Lost write", lost_write::section),
+    part("Finding", checks::leading),
+    part("Messages", messages::section),
+    part("Lead-up", prelude::section),
+    part("System calls", system_calls::section),
+    part("Cause", explanation::section),
+    part("Other findings", checks::failed),
+    part("Bug report", bug_report::section),
+    part("Plots", plots::section),
+    part("History", history::section),
+    part("All checks", checks::others),
+    part("Latencies", operations::section),
+    part("Blocking", blocking::section),
+    part("Receipts", faults::section),
+    part("Repeat", repeat::section),
 ];
 
 /// Renders the page.
 pub(super) fn page(run: &RunView<'_>) -> String {
     let title = format!("{}: {}", run.results.test, run.results.verdict.name());
-    layout::document(&title, header(run), html! { @for section in SECTIONS { (section(run)) } (layout::script()) })
+    let parts: Vec<LinkedPart> =
+        PARTS.iter().map(|it| LinkedPart { label: it.label, content: (it.render)(run) }).collect();
+
+    layout::document(&title, header(run), html! { (layout::with_navigation(&parts)) (layout::script()) })
 }
 
 fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
@@ -64,6 +83,7 @@ fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
                 dl { @for (title, fact) in row.facts() { dt { (title) } dd { (sentence(&fact)) } } }
             }
         }
+        @if let Some(legend) = ServiceNames::of(results).legend() { p.quiet { (legend) } }
         p.quiet {
             (results.started.strftime("%Y-%m-%d %H:%M:%S UTC")) " · " (format!("{:.1} s", results.seconds))
             @if results.environment.simulated { " in simulation" }

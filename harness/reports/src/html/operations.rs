@@ -4,7 +4,7 @@ use grudge_testbed::console::names::shortened;
 use grudge_testbed::console::text::plain;
 use maud::{Markup, html};
 
-use super::layout::table;
+use super::layout::{folding, table};
 use super::requests;
 use super::text::sentence;
 use super::view::RunView;
@@ -28,13 +28,12 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     };
 
     html! {
-        section {
-            h2 { "Operations" }
+        (folding("Operations", run.has_violation(), html! {
             (table(&["operation", "ok", "fail", "info", "p50", "p95", "p99", "max", "errors"], rows))
             p.quiet { "fail: certainly without effect. info: the effect is unknown." }
             (requests::of_errors(run))
             @for disturbance in results.disturbance() { p { (sentence(&disturbance)) } }
             @if let Some(shortfall) = results.shortfall() { p { (shortfall) } }
-        }
+        }))
     }
 }

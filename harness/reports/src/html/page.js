@@ -1,4 +1,5 @@
-// The only script of report.html: the button that copies the bug report, and the view of every operation.
+// The only script of report.html: the button that copies the bug report, the view of every operation, and what
+// makes links and wide drawings show the right place.
 // It never turns text into markup.
 "use strict";
 
@@ -327,7 +328,7 @@ class HistoryView {
       covered.set(lane, Math.floor(right));
 
       const top = this.rowOf.get(operation.worker) * this.pitch + (this.pitch - height) / 2;
-      const colour = operation.isCited ? RED : COLOURS[operation.outcome];
+      const colour = operation.isCulprit ? RED : COLOURS[operation.outcome];
       const isWide = right - left > 6;
       context.fillStyle = isWide ? `${colour}44` : colour;
       context.fillRect(left, top, right - left, height);
@@ -335,7 +336,7 @@ class HistoryView {
       if (!isWide) continue;
 
       context.strokeStyle = colour;
-      context.lineWidth = operation === this.focused ? 3 : 1;
+      context.lineWidth = operation === this.focused ? 4 : operation.isCited ? 2.5 : 1;
       context.strokeRect(left, top, right - left, height);
       context.fillStyle = this.ink;
       const text = operation.node ? `${operation.label} (${operation.node})` : operation.label;
@@ -360,5 +361,21 @@ class HistoryView {
   }
 }
 
+// On a narrow screen a drawing scrolls sideways, and its wrong answer is usually far to the right.
+function revealWrongAnswer(drawing) {
+  const wrong = drawing.querySelector(`.operation rect[stroke="${RED}"]`);
+  if (!wrong) return;
+  const { left, right } = wrong.getBoundingClientRect();
+  const frame = drawing.getBoundingClientRect();
+  drawing.scrollLeft += Math.min(right - frame.right + 16, left - frame.left - 16);
+}
+
+function unfoldOnClick(link) {
+  link.onclick = () => document.querySelectorAll(`${link.hash} details.folding`).forEach(part => { part.open = true; });
+}
+
+const drawings = new ResizeObserver(entries => entries.forEach(entry => revealWrongAnswer(entry.target)));
+document.querySelectorAll(".fitted").forEach(drawing => drawings.observe(drawing));
+document.querySelectorAll("nav.parts a").forEach(unfoldOnClick);
 document.querySelectorAll("#copy").forEach(offerCopy);
 document.querySelectorAll("#history").forEach(section => new HistoryView(section));

@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use grudge_testbed::store::lanes::{LaneEvent, LaneKind};
 use maud::{Markup, html};
 
-use super::layout::{left_out, swatch, table};
+use super::layout::{figure, folding, left_out, swatch, table};
 use super::view::RunView;
 use crate::lead_up::{LeadUp, shown_line};
-use crate::plot::{self, Plot, TimeAxis, band_colour, seconds};
+use crate::plot::{self, TimeAxis, band_colour, seconds};
 
 /// The least and the most seconds before a violation that are shown closely, and those after it.
 const SECONDS_BEFORE: RangeInclusive<f64> = 3.0..=15.0;
@@ -23,23 +23,24 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     // A view that is hardly closer would only repeat the plots.
     let close_up = close_up(run).filter(|near| near.length() < 0.7 * whole.length());
 
+    let of_whole_run = html! {
+        (plots(run, &whole))
+        p.quiet { "Operations and marks that fall on the same spot are drawn once." }
+        (by_operation(run, &whole))
+        (events(run))
+    };
+
     html! {
         @if let Some(near) = close_up {
             section { h2 { "Around the violation" } (plots(run, &near)) }
         }
-        section {
-            h2 { "The whole run" }
-            (plots(run, &whole))
-            p.quiet { "Operations and marks that fall on the same spot are drawn once." }
-            (by_operation(run, &whole))
-            (events(run))
-        }
+        (folding("The whole run", run.has_violation(), of_whole_run))
     }
 }
 
 /// Returns the time from a little before the counterexample until just after it.
 fn close_up<'r>(run: &'r RunView<'_>) -> Option<TimeAxis<'r>> {
-    let moment = run.results.moment()?;
+    let moment = run.results.first_moment()?;
     let first = *run.results.period(&run.results.witness()?.events, Some(moment)).start();
 
     let before = (moment - first + SECONDS_AFTER).clamp(*SECONDS_BEFORE.start(), *SECONDS_BEFORE.end());
@@ -66,15 +67,6 @@ fn plots(run: &RunView<'_>, axis: &TimeAxis<'_>) -> Markup {
         }
         (figure(&plot::lanes::plot(axis, run.results.spec.nodes, run.lanes)))
         @for plot in &plot::of_operations(axis, run.calls) { (figure(plot)) }
-    }
-}
-
-pub(super) fn figure(plot: &Plot) -> Markup {
-    html! {
-        figure {
-            figcaption.legend { b { (plot.title) } @for (name, colour) in &plot.legend { span { (swatch(colour)) " " (name) } } }
-            (plot.svg())
-        }
     }
 }
 

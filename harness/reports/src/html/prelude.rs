@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::checks::event_table;
-use super::layout::table;
+use super::layout::{folding, table};
 use super::text::sentence;
 use super::view::RunView;
 use crate::lead_up::{LeadUp, shown_line};
@@ -24,10 +24,20 @@ const MAX_ROLES: usize = 8;
 const NEARBY_CALLS: usize = 10;
 
 /// A row of the table.
-struct Happening {
-    second: f64,
-    node: String,
-    what: Markup,
+pub(super) struct Happening {
+    pub second: f64,
+    pub node: String,
+    pub what: Markup,
+}
+
+/// Renders rows whose times have so many decimals.
+pub(super) fn happenings_table(happenings: Vec<Happening>, decimals: usize) -> Markup {
+    let rows = html! {
+        @for Happening { second, node, what } in happenings {
+            tr { td.number { (format!("{second:.decimals$} s")) } td.number { (node) } td width="100%" { (what) } }
+        }
+    };
+    html! { div.happenings { (table(&["time", "node", "event"], rows)) } }
 }
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
@@ -47,26 +57,21 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     happenings.extend(ending);
     happenings.shared_sort_by(|one, other| one.second.total_cmp(&other.second));
 
-    let rows = html! {
-        @for Happening { second, node, what } in happenings {
-            tr { td.number { (format!("{second:.2} s")) } td.number { (node) } td width="100%" { (what) } }
+    let content = html! {
+        (happenings_table(happenings, 2))
+        p.quiet {
+            "These are the faults of that time, and the last roles, distinct log lines and errors. Each has the "
+            "time at which it was noticed: up to 0.1 s late, or 0.5 s for a role that is asked for."
+        }
+        (links(run, &lead_up))
+        @if let Some(event) = run.results.last_event() {
+            details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
         }
     };
 
-    html! {
-        section {
-            h2 { @if moment.is_some() { "What led up to it" } @else { "How the run ended" } }
-            (table(&["time", "node", "event"], rows))
-            p.quiet {
-                "These are the faults of that time, and the last roles, distinct log lines and errors. Each has the "
-                "time at which it was noticed: up to 0.1 s late, or 0.5 s for a role that is asked for."
-            }
-            (links(run, &lead_up))
-            @if let Some(event) = run.results.last_event() {
-                details { summary { "The history around the violation" } (event_table(nearby(run, event).into_iter())) }
-            }
-        }
-    }
+    // What came just before the read that misses a write is seldom what has lost it.
+    let title = if moment.is_some() { "What led up to it" } else { "How the run ended" };
+    folding(title, run.results.lost_write().is_some(), content)
 }
 
 fn violation(run: &RunView<'_>, second: f64) -> Happening {
@@ -114,7 +119,7 @@ fn faults(run: &RunView<'_>, witness: &Witness, moment: Option<f64>) -> Vec<Happ
     happenings
 }
 
-fn of_lane(run: &RunView<'_>, event: &LaneEvent) -> Happening {
+pub(super) fn of_lane(run: &RunView<'_>, event: &LaneEvent) -> Happening {
     let what = match event.kind {
         LaneKind::Log => {
             html! { a href=[log_link(run, &event.node, Some(event))] { code { (shown_line(&event.text)) } } }

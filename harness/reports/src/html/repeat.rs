@@ -7,14 +7,14 @@ use grudge_testbed::fault::BackendKind;
 use grudge_testbed::store;
 use maud::{Markup, html};
 
+use super::layout::folding;
 use super::view::RunView;
 
 pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
     let run = quoted(&store::relative(folder));
     let sim = if results.backend() == BackendKind::Simulation { " --sim" } else { "" };
     html! {
-        section {
-            h2 { "Run it again" }
+        (folding("Run it again", false, html! {
             dl {
                 @if let Some(world) = &results.environment.world {
                     dt { "the same run" } dd { code { (program::name()) " replay " (run) } }
@@ -31,6 +31,6 @@ pub(super) fn section(RunView { results, folder, .. }: &RunView<'_>) -> Markup {
                 summary { "The test, as in " code { "test.toml" } }
                 pre { (shortened(&results.spec.to_toml().unwrap_or_default(), 50_000)) }
             }
-        }
+        }))
     }
 }

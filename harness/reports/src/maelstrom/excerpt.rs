@@ -58,7 +58,7 @@ impl Excerpt {
         }
 
         match operations.is_empty() {
-            true => Excerpt::BeforeViolation(Diagram::of(results, last_before(results.moment(), folder))),
+            true => Excerpt::BeforeViolation(Diagram::of(results, last_before(results.first_moment(), folder))),
             false => Excerpt::OfOperations(of_operations(results, &operations, folder)),
         }
     }

@@ -23,7 +23,7 @@ const MAX_MESSAGES: usize = 25 * MESSAGES_PER_PAGE;
 /// Writes the pages of a run that has messages. Of too many it draws the last ones up to the violation, or else the
 /// first ones.
 pub(crate) fn write(results: &Results, run: &Path) -> Result<()> {
-    let moment = results.moment().unwrap_or(f64::MIN);
+    let moment = results.first_moment().unwrap_or(f64::MIN);
     let mut drawn = VecDeque::new();
     let mut is_complete = true;
 

@@ -13,3 +13,4 @@ pub mod simulated;
 pub mod status;
 pub mod stop;
 pub mod text;
+pub mod width;

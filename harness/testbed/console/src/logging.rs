@@ -14,6 +14,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
 
 use super::simulated::is_simulated;
+use super::width;
 
 static QUIET: AtomicBool = AtomicBool::new(false);
 static VERBOSE: AtomicU8 = AtomicU8::new(0);
@@ -58,6 +59,11 @@ pub fn is_quiet() -> bool {
     QUIET.load(Ordering::Relaxed)
 }
 
+/// Returns true if summaries shall leave nothing out: with `-v`, or with `GRUDGE_SUMMARY=full`, which logs no more.
+pub fn wants_full_summary() -> bool {
+    VERBOSE.load(Ordering::Relaxed) > 0 || std::env::var_os("GRUDGE_SUMMARY").is_some_and(|form| form == "full")
+}
+
 /// Returns the flags that let a child process log as much as this one.
 pub fn flags() -> Vec<&'static str> {
     if is_quiet() { vec!["--quiet"] } else { vec!["--verbose"; VERBOSE.load(Ordering::Relaxed).into()] }
@@ -88,10 +94,12 @@ struct Screen;
 
 impl Write for Screen {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let text = width::fitted(&String::from_utf8_lossy(bytes));
+
         let bar = mutex::lock(&PROGRESS);
         match bar.as_ref() {
-            Some(bar) => bar.suspend(|| io::stderr().write_all(bytes))?,
-            None => io::stderr().write_all(bytes)?,
+            Some(bar) => bar.suspend(|| io::stderr().write_all(text.as_bytes()))?,
+            None => io::stderr().write_all(text.as_bytes())?,
         }
         Ok(bytes.len())
     }

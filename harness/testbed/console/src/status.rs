@@ -46,6 +46,12 @@ impl StatusLine {
         StatusLine { bar, _running: running }
     }
 
+    /// Shows the running time beside the limit of the command: `14s of 10m`.
+    pub fn with_limit(self, limit: impl std::fmt::Display) -> StatusLine {
+        self.bar.set_prefix(format!(" of {limit}"));
+        self
+    }
+
     pub fn set_step(&self, text: impl Into<String>) {
         self.bar.set_message(text.into());
     }
@@ -64,7 +70,7 @@ impl StatusLine {
 
 /// Formats the status as a plain line.
 fn plain(bar: &ProgressBar) -> String {
-    format!("{} s: {}", bar.elapsed().as_secs(), bar.message())
+    format!("{} s{}: {}", bar.elapsed().as_secs(), bar.prefix(), bar.message())
 }
 
 impl Drop for StatusLine {
@@ -112,7 +118,7 @@ fn is_live() -> bool {
 }
 
 fn new_bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("{elapsed:>4} {wide_msg}").expect("the template is a constant");
+    let style = ProgressStyle::with_template("{elapsed:>4}{prefix} {wide_msg}").expect("the template is a constant");
     let bar = if is_live() { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
     bar.with_style(style)
 }

@@ -11,6 +11,7 @@ use grudge_console::names::value_name;
 use grudge_linux::disk::FileCall;
 use grudge_nodes_core::kind::ReplicaKind;
 use grudge_nodes_core::replica::failpoint::Failpoint;
+use grudge_store::bundled;
 use grudge_system::{FILL_ACTION, System, SystemAction, SystemRef, own_fault};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -131,7 +132,7 @@ impl FaultSelector {
 }
 
 /// Returns a random generator for parameters that do not matter.
-fn any_parameters() -> ChaCha8Rng {
+pub(super) fn any_parameters() -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(0)
 }
 
@@ -213,7 +214,8 @@ fn parse_kind(name: &str) -> Result<FaultKind, String> {
     FaultKind::named(name).ok_or_else(|| {
         let known: Vec<&str> =
             FaultKind::ALL.iter().map(|kind| kind.name()).chain(own_fault::all().iter().map(|it| it.name)).collect();
-        format!("unknown fault `{name}`; the faults are {}, and `usual`, `all` or `none`", known.join(", "))
+        let meant = bundled::did_you_mean(&bundled::similar(name, known.iter().copied()));
+        format!("unknown fault `{name}`{meant}; the faults are {}, and `usual`, `all` or `none`", known.join(", "))
     })
 }
 
@@ -298,6 +300,26 @@ impl FaultSet {
         has_set.then(|| entries.join(",").parse()).transpose()
     }
 
+    /// Returns the faults of both, as if they stood in one list.
+    #[must_use]
+    pub fn and(self, other: FaultSet) -> FaultSet {
+        match (self, other) {
+            (FaultSet::Plus(set, named), other) | (other, FaultSet::Plus(set, named)) => set.and(other).with(named),
+            (set, FaultSet::These(named)) | (FaultSet::These(named), set) => set.with(named),
+            (FaultSet::Usual, FaultSet::Usual) => FaultSet::Usual,
+            _ => FaultSet::All,
+        }
+    }
+
+    fn with(self, more: Vec<FaultSelector>) -> FaultSet {
+        match self {
+            set if more.is_empty() => set,
+            FaultSet::These(named) => FaultSet::These([named, more].concat()),
+            FaultSet::Plus(set, named) => FaultSet::Plus(set, [named, more].concat()),
+            set => FaultSet::Plus(Box::new(set), more),
+        }
+    }
+
     /// Returns its entries for a backend and replicas of a protocol (none: an external system).
     #[must_use]
     pub fn choices(&self, backend: BackendKind, protocol: Option<ReplicaKind>) -> Vec<FaultSelector> {
@@ -353,6 +375,14 @@ mod tests {
     fn a_list_can_add_faults_to_a_set() {
         let choices = |text: &str| text.parse::<FaultSet>().expect(text).choices(BackendKind::Processes, None);
         assert_eq!(choices("all,wipe"), [choices("all"), choices("wipe")].concat());
+    }
+
+    #[test]
+    fn two_lists_are_as_one() {
+        let set = |text: &str| text.parse::<FaultSet>().expect(text);
+        for (one, other) in [("kill:db", "pause"), ("wipe", "usual"), ("usual,wipe", "all"), ("usual", "usual")] {
+            assert_eq!(set(one).and(set(other)), set(&format!("{one},{other}")));
+        }
     }
 
     #[test]

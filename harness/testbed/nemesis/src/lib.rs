@@ -37,6 +37,7 @@ pub mod row;
 pub mod schedule;
 pub mod scheduler;
 pub mod script;
+mod spellings;
 #[cfg(test)]
 mod tests;
 mod time_range;

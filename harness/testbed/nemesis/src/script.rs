@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fault_set::{check_failpoint, check_file_trigger};
 use super::repeat::Repeat;
+use super::spellings;
 
 /// The default time limit for a leader change, an operation, a condition or a failpoint.
 const DEFAULT_TRIGGER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -49,7 +50,9 @@ pub struct Step {
     /// `until` has not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub anyway: bool,
-    /// The fault, with its targets and parameters. Required.
+    /// The fault, with its targets and parameters, or as `--faults` names it: `"kill:leader"`. Required.
+    #[serde(deserialize_with = "spellings::fault")]
+    #[cfg_attr(feature = "schema", schemars(with = "schema::Either<String, Fault>"))]
     pub fault: Fault,
     /// How long the fault lasts (default: to the end of the run).
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
@@ -178,7 +181,7 @@ struct Written {
     #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<FileCall>>"))]
     before: Option<FileCall>,
     /// Fires just after such a call on a file.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "spellings::call_before_step")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<FileCall>>"))]
     after: Option<FileCall>,
     /// The pattern of the files for `before` or `after` (default: any).

@@ -22,10 +22,15 @@ const CHANNEL: &str = "https://conda.anaconda.org/conda-forge";
 
 const ADVICE: &str = "see https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html";
 
+/// Returns the fastest client that this machine has. The error says how to get one.
+pub fn client() -> Result<&'static str> {
+    let client = CLIENTS.into_iter().find(|client| is_on_path(client.as_ref()));
+    client.with_context(|| format!("none of {} is installed ({ADVICE})", CLIENTS.join(", ")))
+}
+
 /// Creates an environment with these packages. Its path is written into its files, so it cannot be moved afterwards.
 pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installation<'_>) -> Result<()> {
-    let client = CLIENTS.into_iter().find(|client| is_on_path(client.as_ref()));
-    let client = client.with_context(|| format!("none of {} is installed ({ADVICE})", CLIENTS.join(", ")))?;
+    let client = client()?;
 
     let home = private_home(installation)?;
     let create = |arguments: &[String]| {

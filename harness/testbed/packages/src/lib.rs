@@ -24,6 +24,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use archive::Archive;
+pub use conda::client as conda_client;
 use debian::DebianPackages;
 pub use image::{HealthCheck, ImageName, UnpackedImage};
 use pin::Pin;

@@ -242,7 +242,7 @@ impl ExhibitFiles {
     }
 
     fn new(name: &str, text: &str, source: PathBuf, test: TestSpec) -> Result<ExhibitFiles, String> {
-        let file = toml::from_str(text).map_err(|error| error.to_string())?;
+        let file = toml::from_str(text).map_err(|error| grudge_store::file_mistake::of_toml(&error, text))?;
         let row = ExhibitFiles::of_row(name, file, source, test)?;
 
         if row.control == row.test {

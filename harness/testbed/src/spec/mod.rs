@@ -13,6 +13,7 @@ mod resolved;
 mod system_file;
 mod test_file;
 mod test_text;
+pub mod workers;
 
 use std::collections::BTreeSet;
 use std::collections::hash_map::RandomState;

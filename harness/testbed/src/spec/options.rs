@@ -28,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use super::assignments::Assignments;
 use super::require::Require;
+use super::workers::Workers;
 use super::{fresh_seed, parse_duration};
 use crate::finding::Finding;
 
@@ -182,15 +183,20 @@ pub struct TestSpec {
 /// The fields are in the order in which an error lists the keys, and `display_order` is that of the help text.
 #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "struct Settings")]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Overrides {
     /// Number of nodes, 1 to 64 [default: the system's own, mostly 5, or the number of hosts]
-    #[arg(long, value_name = "N", help_heading = heading::SYSTEM)]
+    #[arg(long, value_name = "N", value_parser = parse_nodes, help_heading = heading::SYSTEM)]
     pub nodes: Option<usize>,
     /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes [default: 2 per node, at
     /// least 6]
-    #[arg(long, value_name = "C", help_heading = heading::LOAD, display_order = 7)]
+    #[arg(skip)]
     pub concurrency: Option<usize>,
+    /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes; 3n means 3 for each node
+    /// [default: 2n, at least 6]
+    #[arg(id = "concurrency", long = "concurrency", value_name = "C", help_heading = heading::LOAD, display_order = 7)]
+    #[serde(skip)]
+    pub workers: Option<Workers>,
     /// Number of keys (registers, locks, …) in use at a time, at most 100000 [default: depends on the workload]
     #[arg(long, value_name = "K", help_heading = heading::LOAD, display_order = 8)]
     pub keys: Option<usize>,
@@ -308,6 +314,7 @@ impl Overrides {
         let Overrides {
             nodes,
             concurrency,
+            workers,
             keys,
             rate,
             time,
@@ -339,7 +346,7 @@ impl Overrides {
         } = *self;
 
         spec.nodes = nodes.unwrap_or(spec.nodes);
-        spec.concurrency = concurrency.unwrap_or(spec.concurrency);
+        spec.concurrency = workers.map(|workers| workers.count(spec.nodes)).or(concurrency).unwrap_or(spec.concurrency);
         spec.keys = keys.or(spec.keys);
         spec.rate = rate.map_or(spec.rate, Rate::limit);
         spec.time = time.unwrap_or(spec.time);
@@ -377,6 +384,11 @@ impl Overrides {
         if let Some(bugs) = bugs.as_ref().filter(|bugs| !bugs.is_empty()) {
             spec.bugs.clone_from(bugs);
         }
+    }
+
+    /// Returns true if they choose the number of workers.
+    pub fn has_concurrency(&self) -> bool {
+        self.concurrency.is_some() || self.workers.is_some()
     }
 
     /// Returns the duration of the main phase that they give to a test with the default one.
@@ -677,6 +689,11 @@ mod defaults {
 /// Returns the default number of workers: two per node, and at least [`MIN_DEFAULT_WORKERS`].
 pub(super) fn default_concurrency(nodes: usize) -> usize {
     (2 * nodes).max(MIN_DEFAULT_WORKERS)
+}
+
+/// Parses the number of nodes, for which Jepsen has their names.
+fn parse_nodes(text: &str) -> Result<usize, &'static str> {
+    text.parse().map_err(|_| "expected a number such as 3; to run nodes on other machines, name those with --hosts")
 }
 
 /// A rate as users write it: a number of operations per second, or `max`.

@@ -7,6 +7,7 @@ use std::path::Path;
 use grudge_cluster::fault::BackendKind;
 use grudge_console::exit::Failure;
 use grudge_nemesis::FaultSet;
+use grudge_store::file_mistake;
 use grudge_system::{self as system, Origin, SystemRef};
 use serde::Deserialize;
 use toml::Spanned;
@@ -91,7 +92,8 @@ impl TestFile {
         }
 
         // These defaults depend on the system, so they can only be filled in after it has been read.
-        let written: SystemDefaults = toml::from_str(text).map_err(|error| invalid(&error))?;
+        let written: SystemDefaults =
+            toml::from_str(text).map_err(|error| invalid(&file_mistake::of_toml(&error, text)))?;
         if let Some(client) = written.client {
             if client.is_empty() {
                 return Err(invalid(&"`client` must not be empty"));

@@ -7,6 +7,7 @@ pub mod bundled;
 pub mod compression;
 pub mod exchanges;
 pub mod file_calls;
+pub mod file_mistake;
 pub mod functions;
 pub mod json;
 pub mod lanes;
@@ -25,6 +26,9 @@ use jiff::Timestamp;
 
 /// The name of [`RunFolder::lanes`].
 pub const LANES: &str = "nodes.csv";
+
+/// The file with the results of a search, in its folder.
+pub const SEARCH_RESULTS: &str = "explore.json";
 
 /// The folder of a run with the files of its simulated world.
 pub const WORLD: &str = "world";
@@ -57,12 +61,23 @@ impl RunFolder {
     /// The folder holds no run.
     pub fn open(path: &Path) -> Result<RunFolder> {
         let folder = RunFolder { path: path.to_path_buf() };
-        anyhow::ensure!(
-            folder.test().is_file(),
-            "{} is not a run's folder: it has no test.toml (try store/<test>/latest)",
-            path.display()
-        );
-        Ok(folder)
+        if folder.test().is_file() {
+            return Ok(folder);
+        }
+
+        let latest = path.join("latest");
+        let why = if is_search(path) || is_suite(path) {
+            "it has many runs, which `grudge report` of it names".to_owned()
+        } else if is_run(&latest) {
+            format!("it has no test.toml (try {})", latest.display())
+        } else if let Some(run) = path.parent().filter(|parent| is_run(parent) && path.is_file()) {
+            format!("it is a file of one (try {})", run.display())
+        } else if path.exists() {
+            "it has no test.toml (try store/<test>/latest)".to_owned()
+        } else {
+            "it does not exist (try store/<test>/latest)".to_owned()
+        };
+        anyhow::bail!("{} is not a run's folder: {why}", path.display())
     }
 
     /// Returns the path of the folder.
@@ -147,14 +162,15 @@ pub fn path_from(folder: &Path, path: &Path) -> PathBuf {
     folder.iter().skip(common).map(|_| "..".as_ref()).chain(path.iter().skip(common)).collect()
 }
 
-/// The folders of runs and suites, relative to their store.
+/// The folders of runs, suites and searches, relative to their store.
 #[derive(Default)]
 pub struct StoreContents {
     pub runs: Vec<PathBuf>,
     pub suites: Vec<PathBuf>,
+    pub searches: Vec<PathBuf>,
 }
 
-/// Finds all runs and suites. It follows no link, and does not look into runs.
+/// Finds all runs, suites and searches. It follows no link, and does not look into runs.
 pub fn find(store: &Path) -> StoreContents {
     let mut found = StoreContents::default();
     let mut open = vec![PathBuf::new()];
@@ -165,13 +181,15 @@ pub fn find(store: &Path) -> StoreContents {
             continue;
         }
 
-        // The folder of a suite is searched too, since the runs of its tests are inside.
+        // The folders of suites and searches have their runs inside.
         let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
         let subfolders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         open.extend(subfolders.map(|entry| path.join(entry.file_name())));
 
         if is_suite(&folder) {
             found.suites.push(path);
+        } else if is_search(&folder) {
+            found.searches.push(path);
         }
     }
 
@@ -188,6 +206,39 @@ pub fn is_run(folder: &Path) -> bool {
 /// Returns true for the folder of a suite.
 pub fn is_suite(folder: &Path) -> bool {
     folder.join("suite.json").is_file()
+}
+
+/// Returns true for the folder of a search.
+pub fn is_search(folder: &Path) -> bool {
+    folder.join(SEARCH_RESULTS).is_file()
+}
+
+/// Tries whether a file can be written, and leaves it as it was. A command does so before it spends time on the content.
+pub fn try_writing(file: &Path) -> std::io::Result<()> {
+    match File::create_new(file) {
+        Ok(_) => fs::remove_file(file),
+        // Opening a named pipe would wait for its reader, and closing it would end that.
+        Err(_) if file.exists() && !file.is_file() && !file.is_dir() => Ok(()),
+        Err(_) if file.exists() => File::options().append(true).open(file).map(drop),
+        Err(error) => Err(error),
+    }
+}
+
+/// Asks whether a file was meant that lies beside this missing one, and has a similar name; empty if there is none.
+pub fn did_you_mean_file(missing: &Path) -> String {
+    let Some(wanted) = missing.file_name().and_then(|name| name.to_str()) else { return String::new() };
+    let entries = fs::read_dir(missing.with_file_name(".")).into_iter().flatten().flatten();
+    let files = entries.filter(|entry| entry.path().is_file());
+    let names: Vec<String> = files.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+
+    let is_near = |name: &&String| {
+        let lacks_extension = name.strip_prefix(wanted).is_some_and(|rest| [".toml", ".yaml", ".yml"].contains(&rest));
+        lacks_extension || strsim::damerau_levenshtein(wanted, name) <= wanted.len() / 4
+    };
+    let nearest = names.iter().filter(is_near).min_by_key(|name| (strsim::damerau_levenshtein(wanted, name), *name));
+    nearest
+        .map(|name| bundled::did_you_mean(&[&missing.with_file_name(name).display().to_string()]))
+        .unwrap_or_default()
 }
 
 /// Writes a whole file.

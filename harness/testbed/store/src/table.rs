@@ -12,5 +12,5 @@ pub fn of(value: &impl Serialize) -> anyhow::Result<Table> {
 /// Reads a table as a type. The error has no line, since that would be none of the table's file.
 pub fn read<T: DeserializeOwned>(table: &Table) -> Result<T, String> {
     let text = toml::to_string(table).map_err(|error| error.to_string())?;
-    toml::from_str(&text).map_err(|error| error.message().to_owned())
+    toml::from_str(&text).map_err(|error| super::file_mistake::in_plain_words(error.message()))
 }

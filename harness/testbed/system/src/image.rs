@@ -86,7 +86,7 @@ impl System {
         let has_mounts = self.roles.iter().any(|role| !role.volumes.is_empty() || !role.mounts.is_empty());
 
         let (keys, sentence): (&[&str], _) = match &self.image {
-            None if self.command.is_empty() => (&[], "missing field `command`, or an `image` that has one"),
+            None if self.command.is_empty() => (&[], "the key `command` is missing, or an `image` that has one"),
             None if self.args.is_some() => {
                 (&["args", "roles"], "`args` can only be used with `image`: add them to `command`")
             }

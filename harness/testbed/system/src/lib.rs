@@ -60,6 +60,7 @@ mod maelstrom;
 mod mistake;
 mod need;
 mod node_context;
+mod node_counts;
 mod option_secrets;
 pub mod own_fault;
 mod parameter;
@@ -100,7 +101,6 @@ use grudge_console::exit::Failure;
 use grudge_console::names::value_name;
 pub use grudge_console::secret_mask::SecretMask;
 use grudge_console::text::escaped;
-use grudge_linux::net::MAX_NODES;
 use grudge_nodes_core::kind::ReplicaKind;
 use grudge_nodes_core::replica::bugs::Bug;
 use grudge_packages::ImageName;
@@ -118,6 +118,7 @@ pub use mistake::Mistake;
 pub use need::Need;
 pub use node_context::NodeContext;
 use node_context::substitute_plain;
+pub use node_counts::NodeCounts;
 pub use parameter::{Parameter, ParameterValue, ParameterValues, Parameters};
 pub use promises::{Promise, Promises};
 pub use publication::{NodeStart, Publication};
@@ -223,10 +224,11 @@ pub struct System {
     pub tls: Option<Tls>,
     /// The port on which each node serves clients.
     pub client_port: u16,
-    /// The default and the largest number of nodes (default `{ usual = 5, most = 64 }`).
+    /// The default and the largest number of nodes (default `{ usual = 5, most = 64 }`), or only the default.
     ///
     /// A `usual` above `most` is only a warning when the file is read. A test is refused unless `--nodes` replaces it.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "node_counts::number_or_table")]
+    #[cfg_attr(feature = "schema", schemars(with = "schema::Either<usize, NodeCounts>"))]
     pub nodes: NodeCounts,
     /// The container image that nodes run (default: the programs of the machine).
     ///
@@ -443,33 +445,6 @@ impl System {
     }
 }
 
-/// Numbers of nodes that a system supports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = "struct Nodes")]
-pub struct NodeCounts {
-    /// The default.
-    #[serde(default = "default_nodes")]
-    pub usual: usize,
-    /// The largest number.
-    #[serde(default = "max_nodes")]
-    pub most: usize,
-}
-
-impl Default for NodeCounts {
-    fn default() -> NodeCounts {
-        NodeCounts { usual: default_nodes(), most: max_nodes() }
-    }
-}
-
-fn default_nodes() -> usize {
-    5
-}
-
-fn max_nodes() -> usize {
-    MAX_NODES
-}
-
 /// The way to change the members of a running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -642,7 +617,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_system_says_how_many_nodes_it_has() {
-        assert_eq!(system("").nodes, NodeCounts { usual: 5, most: MAX_NODES });
+        assert_eq!(system("").nodes, NodeCounts { usual: 5, most: grudge_linux::net::MAX_NODES });
         let redis = System::named("redis").expect("built in");
         assert_eq!((redis.nodes.usual, redis.check_nodes(1)), (1, Ok(())));
         let error = redis.check_nodes(3).expect_err("it is one server").to_string();

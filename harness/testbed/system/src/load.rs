@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use grudge_nodes_catalog as systems;
 use grudge_store::bundled::{self, BundledFile, BundledKind};
+use grudge_store::{did_you_mean_file, file_mistake};
 use grudge_workloads_catalog::PLAN;
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, Deserializer, Error};
@@ -59,8 +60,10 @@ impl System {
             return System::named(bundled.name);
         }
 
-        let text = fs::read_to_string(file)
-            .map_err(|error| SystemError::Unreadable { file: file.to_owned(), cause: error.to_string() })?;
+        let text = fs::read_to_string(file).map_err(|error| {
+            let meant = if file.exists() { String::new() } else { did_you_mean_file(file) };
+            SystemError::Unreadable { file: file.to_owned(), cause: format!("{error}{meant}") }
+        })?;
         System::parse_from(file, &text, origin)
     }
 
@@ -220,11 +223,7 @@ pub fn read<T: DeserializeOwned>(
     origin: &Origin,
     system: impl for<'a, 'i> FnOnce(&'a mut DeTable<'i>) -> Option<&'a mut DeTable<'i>>,
 ) -> Result<T, String> {
-    // The error needs the text to show its line and column.
-    let with_line = |mut error: Error| {
-        error.set_input(Some(text));
-        error.to_string()
-    };
+    let with_line = |error: Error| file_mistake::of_toml(&error, text);
 
     let mut base_text = String::new();
     let mut table = DeTable::parse(text).map_err(with_line)?;
@@ -338,7 +337,7 @@ mod tests {
             ("command = ['x']\nports = 7", "line 6"),
             ("command = []", "line 5, column 11\n  |\n5 | command = []"),
             ("command = ['x']\nneeds = ['x']", "line 6"),
-            ("", "missing field `command`"),
+            ("", "the key `command` is missing"),
         ];
 
         for (lines, sentence) in table {

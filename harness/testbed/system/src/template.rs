@@ -44,6 +44,8 @@ pub struct SystemTemplate {
     pub image: Option<String>,
     pub port: u16,
     pub nodes: usize,
+    /// The command that prints the version of its program; empty if none is known.
+    pub version: Vec<String>,
     /// The lines that say what `{peers}` stands for.
     peers: &'static str,
 }
@@ -58,6 +60,7 @@ impl SystemTemplate {
             image: None,
             port: 2379,
             nodes: 3,
+            version: Vec::new(),
             peers: r#"each-peer = ["--peer", "{peer-id}={peer-ip}:2380"]"#,
         }
     }
@@ -74,6 +77,7 @@ impl SystemTemplate {
             image: None,
             port: 8000,
             nodes: if has_peers { 3 } else { 1 },
+            version: Vec::new(),
             peers: "each-peer = [\"{peer-ip}\"]\njoin-peers = \",\"",
         }
     }
@@ -88,6 +92,13 @@ impl SystemTemplate {
             Some(image) => format!("image = {image}\nargs = {command}"),
             None => format!("command = {command}"),
         };
+        let version = match self.version.as_slice() {
+            [] => String::new(),
+            command => format!(
+                "\n\n# Reports name the version that this prints.\nversion = {}",
+                toml::Value::from(command.to_vec())
+            ),
+        };
         let clients = match &self.protocol {
             Some(protocol) => format!("protocol = {}\n", toml::Value::from(protocol.as_str())),
             None => HTTP.to_owned(),
@@ -97,10 +108,10 @@ impl SystemTemplate {
             "name = {name}\n\n\
              # Starts one node, which must stay in the foreground and listen on {{ip}}. {{id}} is its number, {{data}} the\n\
              # folder that survives a restart, and {{here}} the folder of this file.\n\
-             {program}\n\n\
+             {program}{version}\n\n\
              # {{peers}} in the command becomes this for each node of the cluster.\n\
              {peers}\n\
-             nodes = {{ usual = {nodes} }}\n\n\
+             nodes = {nodes}\n\n\
              # Where and how clients reach a node.\n\
              client-port = {port}\n\
              {clients}"

@@ -9,8 +9,8 @@ const HEAD: &str = "like = 'raft'\nname = 'wrong'\n";
 
 /// Mistakes with which nothing can run, each with a part of its sentence.
 const REFUSED: [(&str, &str); 7] = [
-    ("ports = 7", "unknown field `ports`"),
-    ("client-port = 'x'", "invalid type"),
+    ("ports = 7", "unknown key `ports`"),
+    ("client-port = 'x'", "must be a whole number"),
     ("beside = ['x', '{peer}']", "is not a placeholder"),
     ("roles = [{ nodes = '1', group = true }]", "needs a `name`"),
     ("leader = { request = 'GET /', is = 1 }", "can only be used without a `protocol`"),

@@ -90,6 +90,45 @@ fn init_names_a_refused_request_in_the_words_of_the_server() {
 }
 
 #[test]
+fn init_knows_the_port_of_a_protocol_and_the_version_of_a_program() {
+    let Some(_turn) = turn("init").filter(|_| crate::binary::is_installed("redis")) else { return };
+    let checkout = Checkout::new("");
+    checkout.run("init r.toml --protocol redis -- redis-server --protected-mode no", 0);
+
+    let file = fs::read_to_string(checkout.path("r.toml")).expect("it was written");
+    assert!(file.contains("\nversion = [\"redis-server\", \"--version\"]\n"), "{file}");
+}
+
+#[test]
+fn a_node_on_another_port_is_told_where_it_listens() {
+    let Some(_turn) = turn("init") else { return };
+    let checkout = Checkout::new("");
+    checkout.write("mine.toml", &SYSTEM.replace("client-port = 8000", "client-port = 9000\npatience = '8s'"));
+
+    let output = checkout.run(TEST, 255);
+    assert!(output.contains("; n1 listens on ") && output.contains(":8000)"), "{output}");
+}
+
+#[test]
+fn a_file_without_its_folder_is_named_with_that() {
+    let Some(_turn) = turn("init") else { return };
+    let checkout = Checkout::new("");
+    checkout.write("mine.toml", &SYSTEM.replace("{here}/", ""));
+    assert!(checkout.run(TEST, 255).contains("Write \"{here}/server.py\""));
+}
+
+#[test]
+fn init_takes_the_compose_file_of_its_folder_and_the_service_that_publishes_a_port() {
+    let checkout = Checkout::new("");
+    let services = "{ db: { command: ['false'], expose: [5432] }, shop: { command: ['false'], ports: ['80:8080'] } }";
+    checkout.write("compose.yaml", &format!("services: {services}"));
+
+    let output = command(checkout.folder.path(), "init").output().expect("the binary was built");
+    let written = fs::read_to_string(checkout.path("compose.grudge.yaml")).unwrap_or_else(|_| printed(&output));
+    assert!(written.contains("clients: [\"shop\"]\n  client-port: 8080\n"), "{written}");
+}
+
+#[test]
 fn init_does_not_replace_a_file() {
     let checkout = Checkout::new("");
     checkout.run("init mine.toml -- true", 254);

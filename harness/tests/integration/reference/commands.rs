@@ -12,8 +12,8 @@ const INTRODUCTION: &str = "\
 # Commands
 
 This page is generated from the help of `grudge`, and describes each option at the first command that has it.
-`grudge COMMAND --help` also has all defaults, examples and exit codes. Every command takes `-v` to log more, and `-q` to
-print only results and errors.
+`grudge COMMAND --help` also has all defaults, examples and exit codes. Every command takes `-v` for full summaries and more
+logging, and `-q` to print only results and errors.
 ";
 
 /// So many shared options are not listed a second time.

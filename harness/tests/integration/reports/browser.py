@@ -1,4 +1,4 @@
-"""Uses a report, `grudge serve` or the export of a run in Chromium: browser.py report|long|site|trace ADDRESS"""
+"""Uses a report, `grudge serve` or the export of a run in Chromium: browser.py report|lost|long|site|search|trace ADDRESS"""
 
 import re
 import shutil
@@ -32,7 +32,7 @@ def report(page, address):
     assert_usable(page)
     details = page.locator("svg .details").first
     expect(details).to_be_hidden()
-    for _ in range(5):
+    for _ in range(page.locator("nav a").count() + 5):
         page.keyboard.press("Tab")
         if details.is_visible():
             break
@@ -48,6 +48,35 @@ def report(page, address):
     expect(pointed).to_contain_text("read → ")
     page.get_by_role("button", name="Next of the counterexample").click()
     expect(pointed).to_contain_text(re.compile("^(write|cas) "))
+
+
+def lost(page, address):
+    """On a phone, the wrong read is in view, and the navigation unfolds what is secondary."""
+    page.set_viewport_size({"width": 390, "height": 800})
+    page.goto(address)
+    wrong = page.locator('#part-finding .operation rect[stroke="#d6485c"]')
+    page.locator("#part-finding .fitted").scroll_into_view_if_needed()
+    expect(wrong).to_be_in_viewport(ratio=0.5)
+
+    receipts = page.locator("#part-receipts table").first
+    expect(receipts).to_be_hidden()
+    page.get_by_role("link", name="Receipts").click()
+    expect(receipts).to_be_in_viewport()
+    assert_usable(page)
+
+
+def search(page, home):
+    page.goto(home)
+    page.get_by_role("link", name="Searches").click()
+    page.locator("tbody a").click()
+    expect(page.locator("section").first).to_contain_text("Defect 1")
+    expect(page.locator("#part-coverage svg").first).to_be_visible()
+    assert_usable(page)
+
+    page.get_by_text("defect-1.toml", exact=True).click()
+    expect(page.locator("details[open] pre")).to_contain_text('system = "raft"')
+    page.get_by_role("link", name="The report of this run").click()
+    expect(page.locator("h1")).to_contain_text("raft-ids")
 
 
 def long(page, address):
@@ -127,4 +156,5 @@ with sync_playwright() as playwright:
     browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=[offline, "--no-proxy-server"])
     page = browser.new_page(service_workers="block")
     page.set_default_timeout(60_000)
-    {"report": report, "long": long, "site": site, "trace": trace}[sys.argv[1]](page, sys.argv[2])
+    scenarios = {"report": report, "lost": lost, "long": long, "site": site, "search": search, "trace": trace}
+    scenarios[sys.argv[1]](page, sys.argv[2])

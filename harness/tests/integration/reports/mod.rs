@@ -4,6 +4,8 @@ mod bug_report;
 mod data;
 mod page;
 mod prune;
+mod screen;
+mod search;
 mod serve;
 
 use std::path::{Path, PathBuf};
@@ -28,6 +30,16 @@ impl Store {
     /// Runs a command, expects its exit code, and returns what it has printed.
     fn run(&self, line: &str, code: i32) -> String {
         let output = command(self.folder.path(), line).output().expect("the binary was built");
+        assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", printed(&output));
+        text(&output.stdout)
+    }
+
+    /// Runs a command as a user with a terminal of so many columns does, and returns all that the terminal shows.
+    fn run_on_terminal(&self, line: &str, code: i32, columns: usize) -> String {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!("\"$0\" {line} 2>&1"), env!("CARGO_BIN_EXE_grudge")]).current_dir(&self.folder);
+
+        let output = shell.env("COLUMNS", columns.to_string()).output().expect("the binary was built");
         assert_eq!(output.status.code(), Some(code), "grudge {line}\n{}", printed(&output));
         text(&output.stdout)
     }

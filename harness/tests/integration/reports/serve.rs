@@ -7,13 +7,13 @@ use std::process::{Child, Stdio};
 use super::Store;
 use crate::binary::{command, text};
 
-struct Server {
+pub(super) struct Server {
     process: Child,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Server {
-    fn of(store: &Store) -> Server {
+    pub(super) fn of(store: &Store) -> Server {
         let serve = command(&store.path(""), "serve --listen 127.0.0.1:0").stdout(Stdio::piped()).spawn();
         let mut process = serve.expect("the binary was built");
         let mut line = String::new();
@@ -22,7 +22,7 @@ impl Server {
     }
 
     /// Returns the whole response. The path is sent verbatim, because HTTP libraries would normalise `..`.
-    fn get(&self, host: &str, path: &str) -> String {
+    pub(super) fn get(&self, host: &str, path: &str) -> String {
         let mut stream = TcpStream::connect(&self.address).expect("it listens");
         let mut response = Vec::new();
         write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").expect("the other end reads");

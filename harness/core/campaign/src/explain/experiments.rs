@@ -9,6 +9,7 @@ use grudge_reports::explanation::Tries;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
 
+use super::Progress;
 use super::reproduction::Reproduction;
 use super::subsets::Oracle;
 use crate::shrink::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
@@ -22,6 +23,8 @@ pub(super) struct Experiments<'a> {
     /// The seed of the last failure, which is the most likely one to fail again.
     lucky_seed: Option<u64>,
     seen: BTreeMap<Vec<usize>, Evidence>,
+    runs: u32,
+    on_progress: &'a dyn Fn(Progress),
 }
 
 /// What the runs with one set of faults have shown.
@@ -34,8 +37,14 @@ struct Evidence {
 }
 
 impl<'a> Experiments<'a> {
-    pub(super) fn new(reproduction: &'a Reproduction, lab: &'a mut Lab, goal: &'a Goal, budget: Budget) -> Self {
-        Experiments { reproduction, lab, goal, budget, lucky_seed: None, seen: BTreeMap::new() }
+    pub(super) fn new(
+        reproduction: &'a Reproduction,
+        lab: &'a mut Lab,
+        goal: &'a Goal,
+        budget: Budget,
+        on_progress: &'a dyn Fn(Progress),
+    ) -> Self {
+        Experiments { reproduction, lab, goal, budget, lucky_seed: None, seen: BTreeMap::new(), runs: 0, on_progress }
     }
 
     /// Returns the runs that a set of faults has had.
@@ -59,7 +68,13 @@ impl<'a> Experiments<'a> {
     }
 
     fn run(&mut self, test: &TestSpec, tries: u32, cutoff: Option<Cutoff>) -> Result<Outcome, Failure> {
-        Attempts { cutoff, ..Attempts::new(self.lab, self.goal, Seeds::Near { tries }, self.budget) }.run_one(test)
+        let all_faults = self.reproduction.indices().len();
+        (self.on_progress)(Progress { faults: test.script.len().min(all_faults), all_faults, runs: self.runs });
+
+        let attempts = Attempts::new(self.lab, self.goal, Seeds::Near { tries }, self.budget);
+        let outcome = Attempts { cutoff, ..attempts }.run_one(test)?;
+        self.runs += outcome.checked_tries().runs;
+        Ok(outcome)
     }
 }
 

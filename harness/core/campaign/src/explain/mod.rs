@@ -30,6 +30,18 @@ pub struct Inquiry<'a> {
     pub budget: Budget,
     /// The folder of the run, which gets the test with the faults that are needed.
     pub folder: &'a Path,
+    /// Is told of each set of faults before it is tried.
+    pub on_progress: &'a dyn Fn(Progress),
+}
+
+/// The state of the search for the faults that are needed.
+#[derive(Clone, Copy)]
+pub struct Progress {
+    /// The faults of the next runs, and those of the recorded run.
+    pub faults: usize,
+    pub all_faults: usize,
+    /// The runs that were checked until now.
+    pub runs: u32,
 }
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.

@@ -27,12 +27,12 @@ const MORE_TRIES: u32 = 4;
 /// Explains a recorded run. Returns none if its faults do not show the symptom again, or the time ends before any
 /// was left out.
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Needs>, Failure> {
-    let Inquiry { symptom, tries, lab, budget, folder } = inquiry;
+    let Inquiry { symptom, tries, lab, budget, folder, on_progress } = inquiry;
     let goal = Goal::Symptom(symptom.clone());
     let command = lab.world().command();
 
     for reproduction in Reproduction::all(spec, schedule) {
-        let mut experiments = Experiments::new(&reproduction, lab, &goal, budget);
+        let mut experiments = Experiments::new(&reproduction, lab, &goal, budget, on_progress);
         if !experiments.fails(&reproduction.indices(), tries)? {
             continue;
         }

@@ -8,7 +8,7 @@ use grudge_testbed::console::names::value_name;
 use grudge_testbed::finding::first_words;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::points;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::feedback::CurvePoint;
 use super::functions::ProgramReport;
@@ -24,8 +24,8 @@ const RECENT_RUNS: usize = 100;
 const MAX_KEPT_DOUBTS: usize = 8;
 
 /// The counts of a search.
-#[derive(Default, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub(crate) struct Coverage {
     pub(super) runs: u64,
     /// Those of them that only measured the system.
@@ -70,7 +70,7 @@ pub(crate) struct Coverage {
 }
 
 /// Runs that went wrong in one way.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct Setback {
     pub(super) runs: u64,
     /// The reason of the first.
@@ -81,8 +81,8 @@ pub(super) struct Setback {
 }
 
 /// What is left for further searches.
-#[derive(Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
 pub(crate) struct Outlook {
     pub(super) left_out: Vec<LeftOut>,
     pub(super) workloads_not_checked: Vec<String>,
@@ -166,6 +166,15 @@ impl Coverage {
         Setback::count(&mut self.errors, &failure.to_string());
     }
 
+    /// Returns the runs that have proven nothing, by the way in which they have ended.
+    pub(super) fn setbacks(&self) -> [(&'static str, &BTreeMap<String, Setback>); 3] {
+        [
+            ("did not recover, which this test does not count", &self.not_recovered),
+            ("inconclusive", &self.inconclusive),
+            ("could not be run", &self.errors),
+        ]
+    }
+
     pub(super) fn failed_starts(&self) -> u64 {
         self.errors.values().map(|setback| setback.runs).sum()
     }
@@ -204,6 +213,27 @@ impl Coverage {
             recent_runs: self.recent.len(),
             recent_runs_with_news: self.recent.iter().filter(|is_new| **is_new).count(),
         }
+    }
+}
+
+impl Outlook {
+    /// Returns the lists of what was never reached that are not empty, each with its title.
+    pub(super) fn gaps(&self) -> Vec<(&'static str, &[String])> {
+        let gaps = [
+            ("workloads never checked", &self.workloads_not_checked),
+            ("requests that no worker has sent with success", &self.requests_not_sent),
+            ("faults never injected", &self.faults_not_injected),
+            ("failpoints never reached", &self.failpoints_not_reached),
+            ("cues at which no fault was injected", &self.cues_not_hit),
+        ];
+        gaps.into_iter().filter(|(_, all)| !all.is_empty()).map(|(title, all)| (title, all.as_slice())).collect()
+    }
+
+    /// Returns true if the later half of the runs has added more than a tenth to the sites.
+    pub(super) fn is_still_growing(&self) -> bool {
+        let Some(last) = self.curve.last() else { return false };
+        let halfway = self.curve.iter().rfind(|point| 2 * point.runs <= last.runs);
+        halfway.is_some_and(|halfway| last.sites > halfway.sites + halfway.sites / 10)
     }
 }
 

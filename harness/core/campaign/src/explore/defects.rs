@@ -22,7 +22,7 @@ use serde::Serialize;
 use super::circumstances::Circumstances;
 use super::discovery::Discovery;
 use super::effort::Effort;
-use super::{Exploration, Progress, real_runs};
+use super::{Exploration, Progress, real_runs, summary};
 use crate::explain::odds;
 use crate::shrink::attempts::{Attempts, Seeds};
 use crate::shrink::{Goal, Origin, Original, Reliability, Shrinker};
@@ -82,10 +82,9 @@ pub(super) struct SmallTest {
     pub(super) explanation: Option<Explanation>,
     #[serde(skip)]
     pub(super) spec: TestSpec,
-    #[serde(skip)]
-    pub(super) reliability: Reliability,
+    /// Its size and how reliably it fails, and then its steps, in lines for people.
+    pub(super) outline: Vec<String>,
     /// The command that runs it.
-    #[serde(skip)]
     pub(super) command: &'static str,
 }
 
@@ -231,6 +230,7 @@ impl SmallTest {
             explanation.attach_to(&folder)?;
         }
 
+        let outline = summary::outline(&spec, reliability, tries, difference.is_none());
         let run = store::relative(folder.path());
         Ok(Some(SmallTest {
             file: store::relative(file),
@@ -242,7 +242,7 @@ impl SmallTest {
             is_out_of_time,
             explanation,
             spec,
-            reliability,
+            outline,
             command,
         }))
     }

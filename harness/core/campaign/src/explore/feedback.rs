@@ -17,7 +17,7 @@ use std::time::Duration;
 use grudge_testbed::nemesis::episodes::episode_at;
 use grudge_testbed::nemesis::{Schedule, Step};
 use grudge_testbed::spec::TestSpec;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::behaviour::Feature;
 use super::drawn_test::DrawnTest;
@@ -47,7 +47,7 @@ pub(super) struct Lead {
 }
 
 /// The number of sites that a search had reached after so many runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct CurvePoint {
     pub(super) runs: u64,
     pub(super) sites: usize,

@@ -11,7 +11,7 @@ use anyhow::Result;
 use grudge_reports::terminal;
 use grudge_testbed::store;
 use grudge_testbed::store::functions::FunctionRow;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The file in the folder of a search that lists the functions that no run has entered.
 pub(super) const NEVER_ENTERED: &str = "never-entered.txt";
@@ -21,7 +21,7 @@ pub(super) const NEVER_ENTERED: &str = "never-entered.txt";
 pub(super) struct Functions(BTreeMap<String, HashMap<String, bool>>);
 
 /// The counts of one program.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct ProgramReport {
     pub(super) program: String,
     pub(super) functions: usize,

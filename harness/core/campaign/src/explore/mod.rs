@@ -40,6 +40,7 @@ mod scouts;
 mod search;
 mod snapshots;
 mod space;
+mod stored;
 mod summary;
 mod timeline;
 mod tour;
@@ -68,6 +69,7 @@ pub use report::SearchReport;
 use search::Search;
 use space::SearchSpace;
 pub use space::{LeftOut, SearchRequest};
+pub use stored::StoredSearch;
 
 use super::suite::shard::Shard;
 use super::symptom::Symptom;
@@ -219,8 +221,10 @@ impl Exploration<'_> {
             front_ends,
             folder: store::relative(&folder),
             doubt: None,
+            notes: Vec::new(),
         };
         report.doubt = report.find_doubt(searched.lacks_named_fault);
+        report.notes = report.notes();
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
     }

@@ -10,7 +10,6 @@ use grudge_testbed::store::json;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Mechanism;
 use super::coverage::{Coverage, Outlook};
 use super::defects::Defect;
 use super::front_ends::FrontEnds;
@@ -18,6 +17,7 @@ use super::measure::MissedElection;
 use super::measurements::Measurements;
 use super::real_try::RealTry;
 use super::tour::{CrashPointReport, MessageReport};
+use super::{Mechanism, StoredSearch};
 use crate::suite::shard::Shard;
 
 /// The result of a search.
@@ -61,6 +61,8 @@ pub struct SearchReport {
     /// The reason for the verdict `unknown`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) doubt: Option<&'static str>,
+    /// Sentences about the ways in which it has tested less than it seems to, or not where it was asked to.
+    pub(super) notes: Vec<String>,
 }
 
 impl SearchReport {
@@ -104,6 +106,11 @@ impl SearchReport {
         Some(Path::new(small.as_ref().map_or(&signs[0].run, |small| &small.run)))
     }
 
+    /// Returns the folder with its files.
+    pub fn folder(&self) -> &Path {
+        Path::new(&self.folder)
+    }
+
     /// Returns true if it has run on real processes since the simulation had failed.
     pub fn has_fallen_back(&self) -> bool {
         self.not_simulated.is_some()
@@ -121,9 +128,10 @@ impl SearchReport {
         Ok(json::pretty(self).context("cannot write the search's report as JSON")? + "\n")
     }
 
-    /// Writes it to the folder of its search, and points `latest` at that.
+    /// Writes it and its page to the folder of its search, and points `latest` at that.
     pub(super) fn save(&self, folder: &Path) -> Result<()> {
-        store::write(&folder.join("explore.json"), self.to_json()?.as_bytes())?;
+        store::write(&folder.join(store::SEARCH_RESULTS), self.to_json()?.as_bytes())?;
+        StoredSearch::read(folder)?.write_page()?;
         store::point_latest(folder).with_context(|| format!("cannot write {}: {}", folder.display(), store::ADVICE))
     }
 }

@@ -595,7 +595,7 @@ impl SearchSpace {
 
     /// Gives later tests fewer spare workers if this one has had many. Returns true if it did.
     pub(super) fn give_up_many_workers(&mut self, spec: &TestSpec) -> bool {
-        let is_drawn = spec.concurrency == WORKERS_WITH_SPARE_ONES && self.request.overrides.concurrency.is_none();
+        let is_drawn = spec.concurrency == WORKERS_WITH_SPARE_ONES && !self.request.overrides.has_concurrency();
         if !self.admits_many_workers || !is_drawn || !self.can_use_spare_workers(spec) {
             return false;
         }

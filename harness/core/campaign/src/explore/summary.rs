@@ -1,4 +1,4 @@
-//! The result of a search as text.
+//! The result of a search as a text that leaves nothing out, for `-v`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,12 +6,13 @@ use std::fmt::Display;
 use grudge_reports::explanation::Tries;
 use grudge_run::runner::caveats::NO_FAILOVER;
 use grudge_testbed::console::names::{counted, quoted};
-use grudge_testbed::console::program;
+use grudge_testbed::console::{program, width};
 use grudge_testbed::nemesis::{Repeat, Step};
+use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::SEARCH_RESULTS;
 
 use super::coverage::Outlook;
 use super::defects::{Defect, Sign};
-use super::feedback::CurvePoint;
 use super::functions::NEVER_ENTERED;
 use super::tour::{CrashPointReport, MessageReport, PointReport};
 use super::{LeftOut, SearchReport};
@@ -31,27 +32,31 @@ const MIN_SECONDS_FOR_ADVICE: f64 = 120.0;
 impl SearchReport {
     pub fn summary(&self) -> String {
         let mut lines = vec![self.header()];
-        lines.extend(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
-        lines.extend(self.real_tries.iter().map(ToString::to_string));
-        lines.extend(self.advice_on_speed());
-        lines.extend([self.measured(), String::new()]);
-        lines.extend(self.covered());
-        lines.extend(self.front_ends.iter().map(ToString::to_string));
-        lines.extend(self.warnings());
+        lines.extend(self.notes.iter().cloned());
 
         for (index, defect) in self.defects.iter().enumerate() {
             lines.push(String::new());
             lines.extend(self.defect(index + 1, defect));
         }
 
+        lines.extend([String::new(), self.measured()]);
+        lines.extend(self.covered());
+        lines.extend(self.front_ends.iter().map(ToString::to_string));
+
         lines.push(String::new());
-        lines.push(match (self.defects.len(), self.doubt) {
-            (0, None) => "verdict: no defect found".to_owned(),
-            (0, Some(doubt)) => format!("verdict: unknown: {doubt}"),
-            (count, _) => format!("verdict: invalid: {}", counted(count, "defect")),
-        });
-        lines.push(format!("report: {}/explore.json\n", self.folder));
+        lines.push(format!("page: {}/report.html", self.folder));
+        lines.push(format!("report: {}/{SEARCH_RESULTS}", self.folder));
+        lines.push(verdict_line(self.defects.len(), self.doubt));
         lines.join("\n")
+    }
+
+    /// Says where it has run other than asked, and in which ways it has tested less than it seems to.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
+        notes.extend(self.real_tries.iter().map(ToString::to_string));
+        notes.extend(self.advice_on_speed());
+        notes.extend(self.warnings());
+        notes
     }
 
     fn header(&self) -> String {
@@ -119,25 +124,10 @@ impl SearchReport {
             lines.extend(points.lines("faults of messages", &format!("of {}", counted(*types, "type"))));
         }
 
-        let gaps = [
-            ("workloads never checked", &outlook.workloads_not_checked),
-            ("requests that no worker has sent with success", &outlook.requests_not_sent),
-            ("faults never injected", &outlook.faults_not_injected),
-            ("failpoints never reached", &outlook.failpoints_not_reached),
-            ("cues at which no fault was injected", &outlook.cues_not_hit),
-        ];
-        for (title, all) in gaps {
-            if !all.is_empty() {
-                lines.push(format!("{title}: {}", names(all)));
-            }
-        }
+        lines.extend(outlook.gaps().into_iter().map(|(title, all)| format!("{title}: {}", names(all))));
         lines.extend(outlook.left_out.iter().map(|it| format!("left out: {}", it.sentence())));
 
-        for (title, setbacks) in [
-            ("did not recover, which this test does not count", &coverage.not_recovered),
-            ("inconclusive", &coverage.inconclusive),
-            ("could not be run", &coverage.errors),
-        ] {
+        for (title, setbacks) in coverage.setbacks() {
             for setback in setbacks.values().take(MAX_SETBACKS) {
                 lines.push(format!("{title}: {}, as in: {}", counted(setback.runs, "run"), setback.example));
                 lines.extend(setback.run.iter().map(|run| format!("  the first: {run}")));
@@ -155,7 +145,7 @@ impl SearchReport {
         let points = curve[curve.len().saturating_sub(MAX_POINTS)..].iter();
         let points: Vec<String> = points.map(|point| format!("{} after {}", point.sites, point.runs)).collect();
         let mut lines = vec![format!("sites reached, by runs: {}", points.join(", "))];
-        if self.defects.is_empty() && is_still_growing(curve) {
+        if self.defects.is_empty() && self.outlook.is_still_growing() {
             lines.push(
                 "  that is still growing, so the search has seen only a part; give it a longer --budget".to_owned(),
             );
@@ -210,46 +200,29 @@ impl SearchReport {
         let shrink = |run: &str| format!("{} shrink {}{real}", program::name(), quoted(run));
 
         let Some(small) = small else {
-            lines.push(format!("  it has no small test yet; try: {}", shrink(&first.run)));
+            lines.push(width::command("  it has no small test yet; try", &shrink(&first.run)));
             if number > 1 {
                 lines.push("  it may be a further sign of an earlier defect".to_owned());
             }
             return lines;
         };
 
-        let reliability = match small.reliability {
-            _ if small.difference.is_some() => "has failed once, but does not repeat, as its report says".to_owned(),
-            Reliability::Exact { other_seeds: Tries { runs: 0, .. } } => "always fails with its seed".to_owned(),
-            Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
-            _ => format!("has failed in {} runs", small.tries),
-        };
-        lines.push(format!("  small test: {} {} {}", program::name(), small.command, quoted(&small.file)));
-        lines.push(format!(
-            "    {}, {}, {:#}; {reliability}",
-            small.spec.workload,
-            small.spec.nodes_and_workers(),
-            small.spec.time
+        lines.push(width::command(
+            "  small test",
+            &format!("{} {} {}", program::name(), small.command, quoted(&small.file)),
         ));
-        lines.extend(small.spec.parameters.iter().map(|(name, value)| format!("    with {name}={value}")));
-        lines.extend(small.spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
+        lines.extend(small.outline.iter().map(|line| format!("    {line}")));
 
-        if let Some(Repeat::Group { times, .. }) = small.spec.script.last().and_then(|step| step.repeat) {
-            lines.push(format!("    all of that {times} times"));
-        }
         if small.is_out_of_time && small.spec.script.len() > 1 {
-            lines.push(format!("  the time ran out, so it may need fewer faults; try: {}", shrink(&small.run)));
+            lines.push(width::command("  the time ran out, so it may need fewer faults; try", &shrink(&small.run)));
         }
 
         match small.real_tries {
-            Some(tries @ Tries { failed: 0, .. }) => lines.push(format!(
-                "  not confirmed on real processes, whose timing differs: it has failed in {tries} runs"
-            )),
-            Some(tries) => lines.push(format!("  confirmed on real processes: it has failed in {tries} runs")),
-            None if small.has_real_counterpart => lines.push(format!(
-                "  not tried on real processes; try: {} replay {} --real",
-                program::name(),
-                quoted(&small.run)
-            )),
+            Some(tries) => lines.push(format!("  {}", confirmation(tries))),
+            None if small.has_real_counterpart => {
+                let replay = format!("{} replay {} --real", program::name(), quoted(&small.run));
+                lines.push(width::command("  not tried on real processes; try", &replay));
+            }
             None => {}
         }
 
@@ -257,27 +230,57 @@ impl SearchReport {
             lines.push("  what had to happen:".to_owned());
             lines.extend(explanation.lines().into_iter().map(|line| format!("    {line}")));
         } else {
-            lines.push(format!("  not explained in the time; try: {} explain {}", program::name(), quoted(&small.run)));
+            let explain = format!("{} explain {}", program::name(), quoted(&small.run));
+            lines.push(width::command("  not explained in the time; try", &explain));
         }
         lines.push(format!("  report: {}/report.html", small.run));
         lines
     }
 }
 
-/// Returns true if the later half of the runs has added more than a tenth to the sites.
-fn is_still_growing(curve: &[CurvePoint]) -> bool {
-    let Some(last) = curve.last() else { return false };
-    let halfway = curve.iter().rfind(|point| 2 * point.runs <= last.runs);
-    halfway.is_some_and(|halfway| last.sites > halfway.sites + halfway.sites / 10)
+/// Returns the last line of the summary of a search.
+pub(super) fn verdict_line(defects: usize, doubt: Option<&str>) -> String {
+    match (defects, doubt) {
+        (0, None) => "verdict: no defect found\n".to_owned(),
+        (0, Some(doubt)) => format!("verdict: unknown: {doubt}\n"),
+        (count, _) => format!("verdict: invalid: {}\n", counted(count, "defect")),
+    }
+}
+
+/// Describes a small test: its size and how reliably it fails, and then its parameters and steps.
+pub(super) fn outline(spec: &TestSpec, reliability: Reliability, tries: Tries, repeats: bool) -> Vec<String> {
+    let reliability = match reliability {
+        _ if !repeats => "has failed once, but does not repeat, as its report says".to_owned(),
+        Reliability::Exact { other_seeds: Tries { runs: 0, .. } } => "always fails with its seed".to_owned(),
+        Reliability::Exact { other_seeds } => format!("always fails with its seed, and with {other_seeds} others"),
+        _ => format!("has failed in {tries} runs"),
+    };
+
+    let mut lines = vec![format!("{}, {}, {:#}; {reliability}", spec.workload, spec.nodes_and_workers(), spec.time)];
+    lines.extend(spec.parameters.iter().map(|(name, value)| format!("with {name}={value}")));
+    lines.extend(spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
+
+    if let Some(Repeat::Group { times, .. }) = spec.script.last().and_then(|step| step.repeat) {
+        lines.push(format!("all of that {times} times"));
+    }
+    lines
+}
+
+/// Says whether a small test of simulated programs has also failed on real processes.
+pub(super) fn confirmation(tries: Tries) -> String {
+    match tries.failed {
+        0 => format!("not confirmed on real processes, whose timing differs: it has failed in {tries} runs"),
+        _ => format!("confirmed on real processes: it has failed in {tries} runs"),
+    }
 }
 
 fn step_line(number: usize, step: &Step) -> String {
     let limit = if step.until.is_some() { "at most " } else { "" };
     let hold = step.hold.map(|hold| format!(", for {limit}{:.3} s", hold.as_secs_f64()));
-    format!("    {number}. {step}{}", hold.unwrap_or_default())
+    format!("{number}. {step}{}", hold.unwrap_or_default())
 }
 
-fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
+pub(super) fn counts(counts: &BTreeMap<impl Display, u64>) -> String {
     let all: Vec<String> = counts.iter().map(|(name, count)| format!("{name} ({count})")).collect();
     if all.is_empty() { "none".to_owned() } else { all.join(", ") }
 }
@@ -301,7 +304,7 @@ impl LeftOut {
     }
 }
 
-fn names(all: &[String]) -> String {
+pub(super) fn names(all: &[String]) -> String {
     let shown = all[..all.len().min(MAX_NAMES)].join(", ");
     match all.len().saturating_sub(MAX_NAMES) {
         0 => shown,

@@ -21,7 +21,7 @@ use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, Manner, Palette, R
 use grudge_testbed::nemesis::{Schedule, Step};
 use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::drawn_test::DrawnTest;
 use super::occasions::Sighting;
@@ -97,7 +97,7 @@ pub(super) struct Visit {
 }
 
 /// The points of one kind, as the report has them.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct PointReport {
     /// Those whose faults were all in force in a run that was checked.
     pub(super) tried: Vec<String>,

@@ -4,9 +4,10 @@ use std::path::Path;
 
 use grudge_lab::{Installations, Job, Lab};
 use grudge_testbed::console::stop::Stop;
+use grudge_testbed::store::{self, RunFolder};
 
 use super::museum::RunRole;
-use super::outcome::TestOutcome;
+use super::outcome::{TestOutcome, TestStatus};
 use super::run::INTERRUPTED;
 use super::{SuiteTest, WhenMissing};
 #[doc(hidden)]
@@ -34,6 +35,21 @@ pub fn run_in(lab: &mut Lab, test: &SuiteTest, when_missing: WhenMissing, store:
         },
         Ok(None) => TestOutcome::NotRun { reason: INTERRUPTED.to_owned() },
         Err(failure) => TestOutcome::Broken { reason: failure.to_string() },
+    }
+}
+
+/// Removes the nodes' data of a test that has ended as expected, whose store is `folder`. Three nodes of etcd take over
+/// 300 MB, so the runs of one night would fill the disk of a CI machine.
+pub fn remove_data(test: &SuiteTest, outcome: &TestOutcome, folder: &Path) {
+    if TestStatus::of(outcome, &test.expect) != TestStatus::AsExpected {
+        return;
+    }
+
+    let runs = store::find(folder).runs.into_iter().flat_map(|run| RunFolder::open(&folder.join(run)));
+    for data in runs.flat_map(|run| run.data_folders()) {
+        if let Err(error) = std::fs::remove_dir_all(&data) {
+            tracing::warn!("cannot remove {}: {error}", data.display());
+        }
     }
 }
 

@@ -33,6 +33,7 @@ use grudge_testbed::console::names::quoted;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::{self, Overrides, TestFile, TestSpec};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
+use grudge_testbed::store::{did_you_mean_file, file_mistake};
 use grudge_testbed::system::{SystemRef, is_path};
 use jiff::SignedDuration;
 use rand::SeedableRng;
@@ -216,7 +217,7 @@ impl Suite {
     /// Parses the text of a suite file.
     pub(crate) fn parse_for(world: World, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&error))?;
+        let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&file_mistake::of_toml(&error, text)))?;
         if file.budget.is_some_and(|budget| !budget.is_positive()) {
             return Err(invalid(&"`budget` must be more than 0"));
         }
@@ -284,8 +285,13 @@ impl Suite {
 /// Explains why a suite cannot be read. For a word that is no path, it suggests similar names.
 fn unknown(path: &Path, error: io::Error) -> String {
     let word = path.to_string_lossy();
-    if is_path(&word) || error.kind() != io::ErrorKind::NotFound {
+    if error.kind() != io::ErrorKind::NotFound {
         return error.to_string();
+    }
+
+    let meant_file = did_you_mean_file(path);
+    if is_path(&word) || !meant_file.is_empty() {
+        return format!("{error}{meant_file}");
     }
 
     let suites: Vec<&str> = BundledFile::of(BundledKind::Suite).map(|suite| suite.name).collect();

@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
-use grudge_reports::terminal::escaped;
+use comfy_table::CellAlignment;
+use grudge_reports::terminal::{self, escaped};
+use grudge_testbed::console::width;
 use owo_colors::OwoColorize;
 
 use super::outcome::TestStatus;
@@ -13,8 +14,7 @@ use super::report::{SuiteReport, TestRow};
 /// Renders the whole report: a table of all tests, then details of those that did not end as expected.
 #[must_use]
 pub fn text(report: &SuiteReport, folder: &Path) -> String {
-    let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
+    let mut table = terminal::table();
     table.set_header(["test", "verdict", "seconds"]);
 
     for row in &report.tests {
@@ -25,11 +25,12 @@ pub fn text(report: &SuiteReport, folder: &Path) -> String {
         column.set_cell_alignment(CellAlignment::Right);
     }
 
+    let table = table.trim_fmt();
     let mut text = format!("{}  {:.1} s, seed {}\n\n{table}\n\n", report.title().bold(), report.seconds, report.seed);
     for row in report.tests.iter().filter(|row| row.status() != TestStatus::AsExpected) {
         let _ = writeln!(text, "{}: {}", row.name, colored(row, escaped(&row.verdict_with_reason())));
         text.extend(row.triage.as_ref().map(|triage| escaped(&format!("  triage: {triage}\n"))));
-        let _ = writeln!(text, "  reproduce: {}", row.again);
+        let _ = writeln!(text, "{}", width::command("  reproduce", &row.again));
         if let Some(run) = &row.run {
             let _ = writeln!(text, "  run: {}", folder.join(run).display());
         }

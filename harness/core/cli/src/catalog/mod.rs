@@ -1,4 +1,4 @@
-//! All runs and suites of a store, in short: for `grudge serve` and `grudge prune`.
+//! All runs, suites and searches of a store, in short: for `grudge serve` and `grudge prune`.
 
 pub(crate) mod prune;
 #[cfg(feature = "serve")]
@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use grudge_campaign::explore::StoredSearch;
+use grudge_campaign::suite::outcome::TestStatus;
 use grudge_campaign::suite::report::SuiteReport;
 use grudge_reports::{FailureClass, Results, Triage};
 use grudge_testbed::store::{self, RunFolder};
@@ -38,6 +40,17 @@ pub(crate) struct RunEntry {
     pub seconds: f64,
     /// The second of its violation.
     pub moment: Option<f64>,
+    /// Set if its suite has wanted it to end as it did.
+    pub is_expected: bool,
+}
+
+/// A search in short.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchEntry {
+    pub system: String,
+    pub started: Timestamp,
+    pub verdict: &'static str,
+    pub headline: String,
 }
 
 impl RunEntry {
@@ -65,6 +78,11 @@ impl<'a> FailureGroup<'a> {
         matches!(self.triage.class, FailureClass::Violation | FailureClass::Liveness)
     }
 
+    /// Returns true if suites have asked for all its runs to fail, as they do for a planted bug.
+    pub(crate) fn is_expected(&self) -> bool {
+        self.runs.iter().all(|run| run.is_expected)
+    }
+
     pub(crate) fn first_seen(&self) -> &'a RunEntry {
         self.runs[self.runs.len() - 1]
     }
@@ -81,6 +99,8 @@ pub(crate) struct Catalog {
     pub runs: Vec<RunEntry>,
     /// By their folders, relative to the store.
     pub suites: BTreeMap<PathBuf, Arc<SuiteReport>>,
+    /// In the same way.
+    pub searches: BTreeMap<PathBuf, SearchEntry>,
 }
 
 impl Catalog {
@@ -95,6 +115,12 @@ impl Catalog {
         };
         let suites: BTreeMap<_, _> = found.suites.into_par_iter().filter_map(suite).collect();
 
+        let search = |path: PathBuf| {
+            let entry = self.searches.get(&path).cloned().or_else(|| read_search(&store.join(&path)))?;
+            Some((path, entry))
+        };
+        let searches = found.searches.into_iter().filter_map(search).collect();
+
         let mut suite_rows = HashMap::new();
         for (folder, suite) in &suites {
             suite_rows.extend(suite.tests.iter().filter_map(|row| Some((folder.join(row.run.as_ref()?), row))));
@@ -108,12 +134,13 @@ impl Catalog {
 
             // Only its suite knows the name of a test, and why the harness failed in a run without results.
             let Some(row) = suite_rows.get(path) else { return run };
-            RunEntry { test: row.name.clone(), triage: run.triage.or_else(|| row.triage.clone()), ..run }
+            let is_expected = row.status() == TestStatus::AsExpected;
+            RunEntry { test: row.name.clone(), triage: run.triage.or_else(|| row.triage.clone()), is_expected, ..run }
         };
 
         let mut runs: Vec<_> = found.runs.par_iter().map(run).collect();
         runs.sort_by(|one, other| other.started.cmp(&one.started).then_with(|| one.path.cmp(&other.path)));
-        Catalog { runs, suites }
+        Catalog { runs, suites, searches }
     }
 
     /// Groups the runs that did not pass by their fingerprints. Violations come first, then failures to recover, then
@@ -130,6 +157,12 @@ impl Catalog {
         groups.sort_by_key(|group| (group.triage.class, std::cmp::Reverse(group.last_seen().started)));
         groups
     }
+}
+
+fn read_search(folder: &Path) -> Option<SearchEntry> {
+    let search = StoredSearch::read(folder).ok()?;
+    let system = search.system().to_owned();
+    Some(SearchEntry { system, started: search.started(), verdict: search.verdict(), headline: search.headline() })
 }
 
 /// Reads the run at a path relative to the store. One without readable results counts as unfinished.
@@ -149,6 +182,7 @@ fn read_run(store: &Path, path: &Path, variants: &VariantNames) -> RunEntry {
         verdict: results.as_ref().map_or(UNFINISHED, |results| results.verdict.name()),
         seconds: results.as_ref().map_or(0.0, |results| results.seconds),
         moment: results.as_ref().and_then(Results::moment),
+        is_expected: false,
         triage: results.and_then(|results| results.triage),
     }
 }

@@ -27,7 +27,7 @@ Examples:
   grudge check history.csv
   grudge check --model mutex store/*/latest/history.csv
   grudge check store/raft-register/latest
-  grudge check jepsen/latest/history.edn --to history.csv
+  grudge check jepsen/latest/history.edn --output history.csv
   grudge check --map client=process --map operation=f log.csv
   grudge check --preset nginx access.log
   grudge check --mapping web.toml --clock-skew 50ms web-1.csv web-2.csv
@@ -64,7 +64,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "WHAT", value_delimiter = ',', requires = "model_program", help_heading = MODEL)]
     model_gets: Vec<ModelInput>,
     /// Time limit for each history, once it is read; beyond it the verdict is `unknown`
-    #[arg(long, value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
+    #[arg(long = "budget", alias = "limit", value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
     pub(super) limit: SignedDuration,
     /// Memory limit for each history, as in 500MB or 2GiB; beyond it the verdict is `unknown` [default: 2GiB for
     /// searches, and in all what `ulimit` and the control group allow]
@@ -158,7 +158,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "to", help_heading = heading::OUTPUT)]
     pub(super) graph: Option<PathBuf>,
     /// Convert instead of checking: write the history to this file, in the format of its extension
-    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    #[arg(long = "output", alias = "to", value_name = "FILE", help_heading = heading::OUTPUT)]
     pub(super) to: Option<PathBuf>,
     /// Print JSON
     #[arg(long, help_heading = heading::OUTPUT)]

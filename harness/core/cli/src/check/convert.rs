@@ -1,4 +1,4 @@
-//! `grudge check --to`: converts a history to another format.
+//! `grudge check --output`: converts a history to another format.
 
 use std::fs::File;
 use std::io;

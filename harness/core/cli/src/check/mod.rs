@@ -65,7 +65,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
     let readings = mapping::log_readings(args)?;
     let histories: Vec<&[PathBuf]> = args.files.chunks(if args.merges() { args.files.len() } else { 1 }).collect();
     if histories.len() > 1 && (args.to.is_some() || args.graph.is_some()) {
-        let option = if args.to.is_some() { "--to converts" } else { "--graph draws" };
+        let option = if args.to.is_some() { "--output converts" } else { "--graph draws" };
         return Err(Failure::BadArguments(format!("{option} one history: give one file to read, or --merge")));
     }
     if let Some(to) = &args.to {

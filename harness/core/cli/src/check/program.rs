@@ -28,7 +28,7 @@ pub(super) fn model(command: &str, initial: Value, rules: ToldRules, time: Durat
         let answer = mutex::lock(&program).ask(&line, deadline);
         let answer = match answer {
             Ok(answer) => step::states(&answer),
-            Err(error @ LineError::Timeout) => Err(format!("{error} (--limit)")),
+            Err(error @ LineError::Timeout) => Err(format!("{error} (--budget)")),
             Err(error) => Err(error.to_string()),
         };
         answer.map_err(|error| format!("the model `{name}` did not answer {line}: {error}"))

@@ -1,4 +1,4 @@
-//! Holds the check of a single history to `--memory` and `--limit`, whichever checker runs.
+//! Holds the check of a single history to `--memory` and `--budget`, whichever checker runs.
 //!
 //! Searches watch both limits themselves, and end with a better reason. This ends the program if anything else goes on
 //! beyond them: a checker that keeps the whole history, or an algorithm that is slow on it.
@@ -54,7 +54,7 @@ impl Watchdog {
     fn exceeded(&self) -> Option<String> {
         let since = *mutex::lock(&self.since);
         if since.is_some_and(|since| since.elapsed() > self.time.saturating_add(GRACE)) {
-            return Some(format!("out of time ({:?}); a larger --limit may decide it", self.time));
+            return Some(format!("out of time ({:?}); a larger --budget may decide it", self.time));
         }
 
         let memory = self.memory?;

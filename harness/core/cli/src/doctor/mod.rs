@@ -11,6 +11,8 @@ use grudge_reports::terminal;
 use grudge_run::programs;
 use grudge_testbed::cluster::doctor::{CapabilityCheck, CapabilityState, examine};
 use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::width;
+use grudge_testbed::packages;
 use grudge_testbed::store::json;
 use owo_colors::OwoColorize;
 
@@ -48,6 +50,7 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
         None => {
             let mut checks = examine();
             checks.insert(checks.len() - 1, CapabilityCheck { capability: "simulation".into(), state: simulation() });
+            checks.insert(checks.len() - 1, CapabilityCheck { capability: "conda".into(), state: conda() });
             show(args.json, &checks, &checks, || render(&checks))
         }
     }
@@ -64,6 +67,17 @@ fn simulation() -> CapabilityState {
     CapabilityState::Degraded { why, remedy: "`grudge test` runs them on real processes".to_owned() }
 }
 
+/// Looks for the program by which many releases of other people's systems are installed.
+fn conda() -> CapabilityState {
+    match packages::conda_client() {
+        Ok(client) => CapabilityState::Ok(format!("{client} installs releases from conda-forge")),
+        Err(error) => CapabilityState::Degraded {
+            why: "releases from conda-forge, such as those of etcd, cannot be installed".to_owned(),
+            remedy: error.to_string(),
+        },
+    }
+}
+
 /// Prints `value` as JSON, or else the text. The exit code says whether any of the checks found something missing.
 fn show(
     json: bool,
@@ -71,7 +85,11 @@ fn show(
     checks: &[CapabilityCheck],
     text: impl FnOnce() -> String,
 ) -> Result<Exit, Failure> {
-    let text = if json { json::pretty(value).context("cannot write the results as JSON")? + "\n" } else { text() };
+    let text = if json {
+        json::pretty(value).context("cannot write the results as JSON")? + "\n"
+    } else {
+        width::fitted(&text())
+    };
 
     terminal::print(&text);
     let missing = checks.iter().any(|check| matches!(check.state, CapabilityState::Missing { .. }));

@@ -18,6 +18,7 @@ use grudge_linux::net::MAX_NODES;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::nemesis::{FaultSet, TimeRange};
 use grudge_testbed::spec::require::Require;
+use grudge_testbed::spec::workers::Workers;
 use grudge_testbed::spec::{self, Overrides, Rate, fresh_seed};
 use grudge_testbed::system::{LatencyDistribution, Limit, Limits, MaelstromOptions, System, Topology};
 use grudge_workloads::maelstrom::{self, LoadOptions, Share};
@@ -254,6 +255,7 @@ fn run_search(
         until_failure: *until_failure,
         shrink: None,
         real: *real,
+        sim: false,
         programs: false,
         shard: *shard,
         merge: merge.clone(),
@@ -262,6 +264,7 @@ fn run_search(
         without: Vec::new(),
         spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),
         store: program.store.clone(),
+        summary: None,
         json: program.json,
     })
 }
@@ -337,11 +340,9 @@ impl ProgramArgs {
 
     fn workers(&self) -> Result<Option<usize>, Failure> {
         let Some(text) = &self.concurrency else { return Ok(None) };
-        let (number, factor) =
-            text.strip_suffix('n').map_or((&**text, 1), |it| (it, self.node_count().unwrap_or(DEFAULT_NODES)));
-
-        let invalid = |_| Failure::BadArguments(format!("--concurrency {text}: expected a number such as 10 or 2n"));
-        Ok(Some(number.parse::<usize>().map_err(invalid)?.saturating_mul(factor)))
+        let workers: Workers =
+            text.parse().map_err(|why| Failure::BadArguments(format!("--concurrency {text}: {why}")))?;
+        Ok(Some(workers.count(self.node_count().unwrap_or(DEFAULT_NODES))))
     }
 
     /// Returns the options that a test and a search share.

@@ -37,6 +37,7 @@ mod run;
 mod tests;
 mod world;
 
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use grudge_checkers::history::{Event, History, Kind, Process, csv};
@@ -179,8 +180,16 @@ pub fn run(spec: &TestSpec) -> Result<SimulatedRun, Failure> {
 
 /// Runs a test as [`run()`] does, with these additions.
 pub fn study(spec: &TestSpec, study: Study) -> Result<SimulatedRun, Failure> {
+    watch(spec, study, &|_| ControlFlow::Continue(()))
+}
+
+/// Is told the time of a run about once in each of its seconds, and may interrupt it.
+pub type Watcher<'w> = &'w dyn Fn(Duration) -> ControlFlow<()>;
+
+/// Runs a test as [`study`] does, for a user who waits for it.
+pub fn watch(spec: &TestSpec, study: Study, watcher: Watcher<'_>) -> Result<SimulatedRun, Failure> {
     let begun = Instant::now();
     let setup = ReplicaTest::new(spec)?.start()?;
-    let simulated = run::play(spec, setup, study)?;
+    let simulated = run::play(spec, setup, study, watcher)?;
     Ok(SimulatedRun { wall: begun.elapsed(), ..simulated })
 }

@@ -31,7 +31,7 @@ use grudge_workloads::workload::{DEFAULT_RECOVERY, Workload};
 use super::inject::SimCluster;
 use super::memory_history::MemoryHistory;
 use super::world::{Inspection, World};
-use super::{Branch, SimulatedRun, Study};
+use super::{Branch, SimulatedRun, Study, Watcher};
 use crate::known;
 use crate::runner::RunResult;
 use crate::runner::checks::CheckOptions;
@@ -61,7 +61,7 @@ pub(super) struct Setup {
 ///
 /// # Errors
 /// The harness failed.
-pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<SimulatedRun> {
+pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study, watcher: Watcher<'_>) -> Result<SimulatedRun> {
     let Setup { world, mut workload, scheduler, leaders } = setup;
     known::unwatch(&mut workload.checks, &spec.known);
     let monitor = ViolationMonitor::new(&mut workload.checks, spec.fail_fast);
@@ -79,7 +79,7 @@ pub(super) fn play(spec: &TestSpec, setup: Setup, study: Study) -> Result<Simula
         run.cluster.lock().world.keep_activity();
     }
 
-    run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec.time_to_recover())?;
+    run.main_phase(&mut *workload.main, spec::to_std(spec.time), spec.time_to_recover(), watcher)?;
     let recovery = run.recovery_phase(&mut *workload.liveness, spec.time_to_recover())?;
     run.judge(spec, recovery, workload.checks, workload.declarations)
 }
@@ -110,6 +110,8 @@ struct SimRun {
     has_event: bool,
     /// Set if the scheduler has no more actions.
     scheduler_done: bool,
+    /// Set if the watcher has ended the run early.
+    is_interrupted: bool,
     progress: RunProgress,
     /// The beginning of the run.
     start: Duration,
@@ -148,6 +150,7 @@ impl SimRun {
             wait: Wait::default(),
             has_event: true,
             scheduler_done: false,
+            is_interrupted: false,
             progress: RunProgress::default(),
             start: time,
             time,
@@ -195,9 +198,9 @@ impl SimRun {
         Ok(())
     }
 
-    /// Returns true if the verdict is certain, so that the main phase ends before its time.
+    /// Returns true if the verdict is certain or no longer wanted, so that the main phase ends before its time.
     fn is_cut_short(&self) -> bool {
-        self.core.violation().is_some() || !self.crashes.is_empty()
+        self.is_interrupted || self.core.violation().is_some() || !self.crashes.is_empty()
     }
 
     fn now(&self) -> Duration {
@@ -210,12 +213,18 @@ impl SimRun {
         generator: &mut dyn Generator<Invocation>,
         time: Duration,
         recovery: Duration,
+        watcher: Watcher<'_>,
     ) -> Result<()> {
         let end = time + WIND_DOWN;
         let mut ending = false;
+        let mut next_look = Duration::ZERO;
         self.core.begin();
 
         while self.now() < end {
+            if self.now() >= next_look {
+                next_look = self.now() + Duration::from_secs(1);
+                self.is_interrupted |= watcher(self.now()).is_break();
+            }
             let is_cut_short = self.is_cut_short();
 
             // When the time is up or the verdict is certain, the scheduler only ends the faults in force.
@@ -263,7 +272,7 @@ impl SimRun {
         generator: &mut dyn Generator<Invocation>,
         recovery: Duration,
     ) -> Result<Option<Recovery>> {
-        if !self.crashes.is_empty() || self.cluster.lock().world.has_broken_node() {
+        if self.is_interrupted || !self.crashes.is_empty() || self.cluster.lock().world.has_broken_node() {
             return Ok(None);
         }
 
@@ -528,7 +537,7 @@ impl SimRun {
             nemesis: self.faults.into_report(),
             crashes: self.crashes,
             recovery,
-            interrupted: false,
+            interrupted: self.is_interrupted,
             violation: self.core.violation().cloned(),
             answers: self.core.answers().clone(),
         };

@@ -20,6 +20,7 @@
 mod environment;
 mod inputs;
 pub mod order;
+mod progress;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
 pub mod supervisor;
 
@@ -69,9 +70,6 @@ const REPORT: &str = "report.json";
 /// The name of the check that fails if the world has.
 pub const CHECK: &str = "simulation";
 
-/// The time before a violation for which the calls of a failed run are listed.
-const TRACED_TIME: Duration = Duration::from_secs(1);
-
 /// Interval between two looks at the supervisor.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -100,17 +98,30 @@ fn prepare(spec: &TestSpec) -> Result<System, Failure> {
 /// # Errors
 /// The test is invalid, its cluster does not start, or the harness has failed.
 pub fn run(spec: &TestSpec, row: Option<ExhibitFiles>, store: &Path) -> Result<FinishedRun, Failure> {
-    run_order(&Stop::never(), spec, row, store, |order| order)
+    run_order(&Stop::never(), spec, row, store, None, |order| order)
 }
 
-/// Does the same with the additions of a study, and ends early on request.
+/// Is told the time of a run now and then, on another thread.
+pub type OnTime<'f> = &'f (dyn Fn(Duration) + Sync);
+
+/// Does the same for a user who waits for it.
+pub fn watch(
+    spec: &TestSpec,
+    row: Option<ExhibitFiles>,
+    store: &Path,
+    on_time: OnTime<'_>,
+) -> Result<FinishedRun, Failure> {
+    run_order(&Stop::never(), spec, row, store, Some(on_time), |order| order)
+}
+
+/// Simulates a test with the additions of a study, and ends early on request.
 ///
 /// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
 /// without them, and has no list.
 pub fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
     let run = |records_functions| {
         let change = |order| Order { records_functions, patience: study.patience, ..order };
-        run_order(stop, spec, ExhibitFiles::with_test(spec), store, change)
+        run_order(stop, spec, ExhibitFiles::with_test(spec), store, None, change)
     };
 
     let first = run(study.records_functions);
@@ -146,13 +157,19 @@ fn run_order(
     spec: &TestSpec,
     row: Option<ExhibitFiles>,
     store: &Path,
+    on_time: Option<OnTime<'_>>,
     change: impl FnOnce(Order) -> Order,
 ) -> Result<FinishedRun, Failure> {
     let system = prepare(spec)?;
     let started = Timestamp::now();
     let folder = folder::create(store, BackendKind::Programs, spec, started)?;
 
-    let report = supervise(&change(Order::of(&folder, spec, &system)), &system, stop)?;
+    let order = change(Order::of(&folder, spec, &system));
+    let report = match on_time {
+        Some(on_time) => progress::watch(&folder.history(), on_time, || supervise(&order, &system, stop))?,
+        None => supervise(&order, &system, stop)?,
+    };
+
     let mut results = results_of(spec, &folder, started, report)?;
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 
@@ -161,14 +178,11 @@ fn run_order(
 }
 
 /// Makes the report of a run that is to be shown. If it has failed, it is run a second time first, to prove that it
-/// repeats and to list the calls before its violation.
+/// repeats and to list the calls that led to its violation.
 pub fn conclude(FinishedRun { mut results, folder, .. }: FinishedRun) -> Result<FinishedRun, Failure> {
     if matches!(results.verdict, Verdict::Invalid { .. }) && !interrupt::requested() {
-        let end = Duration::try_from_secs_f64(results.moment().unwrap_or(results.seconds)).unwrap_or_default();
-        let traced = end.saturating_sub(TRACED_TIME)..end + Duration::from_millis(1);
-
         let again = Repetition::in_temporary_folder(&folder, &results.spec)?;
-        let report = again.run(|order| Order { traced: Some(traced), ..order });
+        let report = again.run(|order| Order { traced: Some(results.telling_times()), ..order });
         drop(fs::rename(world_file(&again.folder, SYSTEM_CALLS), world_file(&folder, SYSTEM_CALLS)));
 
         // Ctrl-C has cut the second run short, which says nothing about the first.

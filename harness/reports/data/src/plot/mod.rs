@@ -1,6 +1,7 @@
 //! Plots over the time of a run, as SVG or PNG. Their size does not grow with the number of operations.
 
 mod frame;
+mod growth;
 pub mod lanes;
 mod operations;
 pub mod picture;
@@ -9,6 +10,7 @@ mod png;
 mod shapes;
 
 pub use frame::{Plot, RED, TimeAxis, band_colour, fault_colour};
+pub use growth::growth;
 pub use operations::{Wait, of_operation, of_operations, waits};
 pub use shapes::GridLine;
 

@@ -337,9 +337,13 @@ pub(crate) fn fuse() -> CapabilityState {
     match traceless::with_folder(attempt) {
         Ok(()) => CapabilityState::ok("FUSE works: disk faults and power failures can be injected"),
         Err(error) => CapabilityState::degraded(
-            error.to_string(),
-            "disk faults and power failures need FUSE: run grudge with sudo, or `sudo modprobe fuse && sudo chmod a+rw \
-             /dev/fuse`",
+            // The folder of this try means nothing to the user.
+            match error.downcast_ref() {
+                Some(disk::DiskError::Mount { said, .. }) => said.trim_start_matches("grudge: ").to_owned(),
+                _ => error.to_string(),
+            },
+            "disk faults and power failures need it: run grudge with sudo, or `sudo modprobe fuse && sudo chmod a+rw \
+             /dev/fuse`, or use `grudge sim`, which needs no FUSE",
         ),
     }
 }

@@ -18,6 +18,7 @@ mod formation;
 pub mod last_words;
 pub(crate) mod launch;
 pub(crate) mod leader_changes;
+mod listeners;
 pub mod log_text;
 pub mod maelstrom;
 mod node;
@@ -173,6 +174,7 @@ impl Cluster {
 
         let mut processes = Vec::new();
         if let Err(error) = formation::form(&spec, nodes, jobs, net.as_ref(), &observer, &mut processes).await {
+            let error = listeners::add_to(error, &processes);
             kill_all(&processes).await;
             return Err(error);
         }

@@ -25,7 +25,7 @@ mod yaml;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use grudge_store::json;
+use grudge_store::{file_mistake, json};
 use project::Project;
 use serde_json::{Value, json};
 use service::ComposeService;
@@ -40,6 +40,22 @@ const EXTENSION: &str = "x-grudge";
 /// A database may take long for its first start, in which it creates its files.
 const USUAL_PATIENCE: &str = "1m";
 
+/// The files that `docker compose` looks for unless it is given one, in its order.
+const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+
+/// Returns the Compose file that lies in a folder under one of the usual names.
+pub fn usual_file(folder: &Path) -> Option<PathBuf> {
+    USUAL_FILES.into_iter().map(|name| folder.join(name)).find(|file| file.is_file())
+}
+
+/// Returns the file that `docker compose` merges into one with a usual name: `compose.override.yaml` for `compose.yaml`.
+fn override_file(file: &Path) -> Option<PathBuf> {
+    if !USUAL_FILES.iter().any(|name| file.ends_with(name)) {
+        return None;
+    }
+    ["override.yml", "override.yaml"].into_iter().map(|end| file.with_extension(end)).find(|file| file.is_file())
+}
+
 /// Returns true if a path has the extension of YAML.
 pub fn is_compose_file(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "yaml" || extension == "yml")
@@ -52,7 +68,18 @@ fn file_beside(file: &Path) -> PathBuf {
 
 /// Translates the text of a Compose file.
 pub(super) fn system(file: &Path, text: &str) -> Result<System, String> {
-    let mut project = Project::read(file, text)?;
+    let Some(overrides) = override_file(file) else { return translated(file, Project::read(file, text, None)?) };
+
+    // Such a file is meant for the machine of a developer, and may well ask for what a test cannot give.
+    let with_overrides = Project::read(file, text, Some(&overrides)).and_then(|project| translated(file, project));
+    with_overrides.or_else(|why| {
+        let mut system = translated(file, Project::read(file, text, None)?)?;
+        system.warnings.push(format!("{} is not read: {why}", overrides.file_name().unwrap_or_default().display()));
+        Ok(system)
+    })
+}
+
+fn translated(file: &Path, mut project: Project) -> Result<System, String> {
     let mut services = translate(&mut project)?;
 
     let Some(mut settings) = project.settings.take() else {
@@ -140,5 +167,6 @@ fn with_settings(mut description: Value, settings: &Node) -> Result<Value, Strin
 fn wrong_setting(settings: &Node, error: &dyn ToString) -> String {
     // The position is one in the JSON that the settings have passed through.
     let error = error.to_string();
-    settings.error(format!("`{EXTENSION}`: {}", error.rsplit_once(" at line ").map_or(&*error, |(cause, _)| cause)))
+    let cause = error.rsplit_once(" at line ").map_or(&*error, |(cause, _)| cause);
+    settings.error(format!("`{EXTENSION}`: {}", file_mistake::in_plain_words(cause)))
 }

@@ -36,7 +36,12 @@ pub(super) struct Project {
 }
 
 impl Project {
-    pub(super) fn read(file: &Path, text: &str) -> Result<Project, String> {
+    /// Reads the text of a file, and merges a file of `overrides` into it.
+    pub(super) fn read(file: &Path, text: &str, overrides: Option<&Path>) -> Result<Project, String> {
+        if text.len() as u64 > MAX_FILE_BYTES {
+            return Err(format!("it has more than {MAX_FILE_BYTES} bytes"));
+        }
+
         let folder = absolute_folder(&file.with_file_name("")).map_err(|error| error.to_string())?;
         let mut reader = Reader::default();
 
@@ -48,21 +53,19 @@ impl Project {
         let name = project_name(text, &source)?;
         source.variables.insert(NAME_VARIABLE.to_owned(), name.clone());
 
-        let beside = source.sibling(file_beside(file));
+        let later = overrides.map(Path::to_owned).into_iter().chain([file_beside(file)]);
+        let later: Vec<Source> = later.filter(|file| file.exists()).map(|file| source.sibling(file)).collect();
+
         let mut root = reader.whole(text, source, 0)?;
-        if beside.file.exists() {
-            merge(&mut root, reader.whole(&read_text(&beside.file)?, beside, 0)?);
+        for source in later {
+            merge(&mut root, reader.whole(&read_text(&source.file)?, source, 0)?);
         }
         apply_resets(&mut root);
 
-        // `docker compose` reads such a file unless it is given one with `-f`.
-        for unread in ["override.yaml", "override.yml"].map(|end| file.with_extension(end)) {
-            if unread.exists() {
-                reader
-                    .notes
-                    .sentences
-                    .push(format!("{} is not read", unread.file_name().unwrap_or_default().display()));
-            }
+        if root.source.variables.contains_key("COMPOSE_FILE") {
+            let sentence =
+                "COMPOSE_FILE is not followed; to combine files, list them under `include` in the one you name";
+            reader.notes.sentences.push(sentence.to_owned());
         }
 
         root.take("name")?;
@@ -95,7 +98,8 @@ impl Project {
         }
 
         if enabled.is_empty() {
-            return Err("it has no `services` that Compose would start".to_owned());
+            let advice = if self.disabled.is_empty() { "" } else { "; COMPOSE_PROFILES chooses those with `profiles`" };
+            return Err(format!("it has no `services` that Compose would start{advice}"));
         }
         self.notes.finish("", &self.root)?;
         Ok(enabled)

@@ -23,6 +23,8 @@ pub(super) struct ComposeService {
     pub awaited_jobs: Vec<String>,
     pub links: Vec<Link>,
     pub stores: Vec<Store>,
+    /// Set if it has `ports`, which are meant for callers from outside, and not only `expose`.
+    pub is_published: bool,
 }
 
 /// An entry of `links`.
@@ -34,6 +36,7 @@ pub(super) struct Link {
 
 impl ComposeService {
     pub(super) fn read(name: String, mut keys: Node, project: &mut Project) -> Result<ComposeService, String> {
+        let is_published = keys.get("ports").is_some();
         let role = NodeRole {
             name: Some(role_name(&name)),
             clients: Some(false),
@@ -53,7 +56,8 @@ impl ComposeService {
             ..NodeRole::default()
         };
 
-        let mut service = ComposeService { name, role, settings: keys.take(EXTENSION)?, ..ComposeService::default() };
+        let settings = keys.take(EXTENSION)?;
+        let mut service = ComposeService { name, role, settings, is_published, ..ComposeService::default() };
         service.read_program(&mut keys, project)?;
         service.read_deployment(&mut keys, project)?;
         service.read_dependencies(&mut keys, project)?;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::project::{Project, read_text};
 use super::service::ComposeService;
-use super::{EXTENSION, file_beside, translate};
+use super::{EXTENSION, file_beside, override_file, translate};
 
 const TEST_NAME: &str = "plan.py";
 const TEST: &str = include_str!("plan.py");
@@ -27,7 +27,22 @@ pub struct NewFile {
 /// # Errors
 /// The file cannot be used.
 pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> Result<Vec<NewFile>, String> {
-    let mut project = Project::read(file, &read_text(file)?)?;
+    let text = read_text(file)?;
+    let overrides = override_file(file);
+
+    // The ports and the images of an application often stand in its file of overrides.
+    let with_overrides = missing_in(Project::read(file, &text, overrides.as_deref()), file, protocol, port);
+    let files = with_overrides.or_else(|_| missing_in(Project::read(file, &text, None), file, protocol, port));
+    files.map_err(|why| if why.contains(&*file.to_string_lossy()) { why } else { format!("{}: {why}", file.display()) })
+}
+
+fn missing_in(
+    project: Result<Project, String>,
+    file: &Path,
+    protocol: Option<&str>,
+    port: Option<u16>,
+) -> Result<Vec<NewFile>, String> {
+    let mut project = project?;
     let test = NewFile { path: file.with_file_name(TEST_NAME), text: TEST.to_owned() };
     let test = Some(test).filter(|test| protocol.is_none() && !test.path.exists());
 
@@ -61,8 +76,8 @@ pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> 
     Ok([NewFile { path, text }].into_iter().chain(test).collect())
 }
 
-/// Guesses the service that clients call: one with ports and a usual name, for which no other waits, and which the user
-/// builds.
+/// Guesses the service that clients call: one with ports and a usual name, which publishes them, for which no other
+/// waits, and which the user builds.
 fn front_of(services: &[ComposeService], port: Option<u16>) -> &ComposeService {
     let rank = |service: &&ComposeService| {
         let role = &service.role;
@@ -70,7 +85,8 @@ fn front_of(services: &[ComposeService], port: Option<u16>) -> &ComposeService {
         let mut awaited = services.iter().flat_map(|other| other.role.after.iter().chain(&other.role.after_start));
         let is_awaited = awaited.any(|name| role.name.as_ref() == Some(name));
 
-        (role.once, !has_port, !USUAL_FRONTS.contains(&service.name.as_str()), is_awaited, role.build.is_none())
+        let has_usual_name = USUAL_FRONTS.contains(&service.name.as_str());
+        (role.once, !has_port, !has_usual_name, !service.is_published, is_awaited, role.build.is_none())
     };
     services.iter().min_by_key(rank).expect("a project has a service")
 }

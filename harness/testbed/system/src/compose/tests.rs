@@ -68,6 +68,26 @@ fn the_file_beside_overrides_and_resets_keys() -> Result<(), String> {
 }
 
 #[test]
+fn the_file_of_overrides_comes_before_the_file_beside() -> Result<(), String> {
+    let others = [
+        ("compose.override.yaml", "services: { web: { environment: { A: 2, B: 2 } } }"),
+        ("compose.grudge.yaml", "services: { web: { environment: { B: 3 } } }"),
+    ];
+    let system = read("web: { image: a, environment: [A=1, B=1] }", &others)?;
+
+    assert_eq!(variables_of(&system.roles[0]), ["A=2", "B=3"]);
+    Ok(())
+}
+
+#[test]
+fn a_file_of_overrides_that_cannot_be_honoured_is_left_out_with_a_warning() -> Result<(), String> {
+    let system = read("web: { image: a }", &[("compose.override.yaml", "services: { web: { network_mode: host } }")])?;
+
+    assert!(system.warnings.iter().any(|warning| warning.contains("`network_mode`")), "{:?}", system.warnings);
+    Ok(())
+}
+
+#[test]
 fn paths_begin_at_the_file_that_is_extended_or_included() -> Result<(), String> {
     let others = [("db/base.yaml", "services: { db: { image: a, env_file: e } }"), ("db/e", "A=1")];
     let system = read("web: { extends: { file: db/base.yaml, service: db } }\ninclude: [db/base.yaml]", &others)?;
@@ -107,7 +127,7 @@ fn what_cannot_be_honoured_is_refused_with_its_line() {
         ("ports: [{ target: 1, protocl: udp }]", "unknown key `protocl`"),
         ("command: a && b", "use `sh -c`"),
         ("image: b", "a second time"),
-        ("x-grudge: { onec: true }", "unknown field `onec`"),
+        ("x-grudge: { onec: true }", "unknown key `onec`"),
     ];
 
     for (keys, sentence) in table {

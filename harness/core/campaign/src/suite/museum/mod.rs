@@ -14,19 +14,20 @@ mod tally;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 pub use explored::ExploredRows;
 pub(super) use grudge_testbed::spec::exhibit::ExhibitFiles;
 pub use grudge_testbed::spec::exhibit::{Exhibit, ExhibitKind, PublicReport, RunRole};
-use grudge_testbed::store::{self, RunFolder};
+use grudge_testbed::store;
 use serde::{Deserialize, Serialize};
 pub use simulated::SimulatedRows;
 pub use tally::MuseumRun;
 
-use super::outcome::{Expect, TestOutcome, TestStatus};
+#[doc(hidden)]
+pub use super::child::remove_data;
+use super::outcome::Expect;
 use super::report::SuiteReport;
 use super::{Suite, SuiteTest};
 
@@ -172,21 +173,6 @@ pub(super) fn spread(tests: &mut [SuiteTest]) {
     }
 
     tests.sort_by(|one, other| places[&one.name].total_cmp(&places[&other.name]));
-}
-
-/// Removes the nodes' data of a test of the museum that has ended as expected, whose store is `folder`. All runs
-/// together would fill tens of gigabytes.
-pub fn remove_data(test: &SuiteTest, outcome: &TestOutcome, folder: &Path) {
-    if test.museum.is_none() || TestStatus::of(outcome, &test.expect) != TestStatus::AsExpected {
-        return;
-    }
-
-    let Ok(run) = RunFolder::open(&folder.join(test.spec.name()).join("latest")) else { return };
-    for data in run.data_folders() {
-        if let Err(error) = fs::remove_dir_all(&data) {
-            tracing::warn!("cannot remove {}: {error}", data.display());
-        }
-    }
 }
 
 /// Writes the page of a report, if it has a museum.

@@ -9,6 +9,7 @@ use grudge_testbed::store::bundled;
 use jiff::Timestamp;
 
 use super::*;
+use crate::suite::outcome::TestOutcome;
 use crate::suite::row::TestRow;
 
 fn suite() -> Suite {

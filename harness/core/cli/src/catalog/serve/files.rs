@@ -1,4 +1,4 @@
-//! The files of runs: one by one, or as an archive. All but reports are plain text, whatever their names say.
+//! The files of runs, suites and searches: one by one, or as an archive. All but reports are plain text, whatever their names say.
 
 use std::fs::{self, File};
 use std::io::{self, Seek, Write};
@@ -8,9 +8,10 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{self, State};
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
-use axum::response::{IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Response};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use grudge_campaign::explore::StoredSearch;
 use maud::html;
 use tokio_util::io::ReaderStream;
 
@@ -25,6 +26,11 @@ pub(super) async fn show(
     State(site): State<Arc<Site>>,
     extract::Path(path): extract::Path<String>,
 ) -> Result<Response, Refusal> {
+    if let Some(folder) = site.search_with_page(&path) {
+        let page = tokio::task::spawn_blocking(move || StoredSearch::read(&folder).map(|search| search.page()));
+        return Ok(Html(page.await.map_err(io::Error::other)?.map_err(Refusal::missing)?).into_response());
+    }
+
     let found = site.resolve(&path)?;
     if found.is_file() {
         // A node can write any file. Served as HTML, that would be a page of this site.

@@ -6,6 +6,7 @@ mod files;
 mod news;
 mod page;
 mod runs;
+mod searches;
 mod site;
 mod suites;
 mod trends;
@@ -33,6 +34,7 @@ pub(crate) async fn serve(site: Site, listener: TcpListener) -> std::io::Result<
         .route("/defects", get(defects::list))
         .route("/trends", get(trends::by_day))
         .route("/suites", get(suites::grids))
+        .route("/searches", get(searches::list))
         .route("/compare", get(compare::side_by_side))
         .route("/files/{*path}", get(files::show))
         .route("/archive/{*path}", get(files::archive))

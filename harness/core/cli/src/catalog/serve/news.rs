@@ -23,6 +23,8 @@ pub(super) enum DefectState {
     New,
     Ongoing,
     NotSeen,
+    /// Suites ask for it, so it is no news.
+    Expected,
 }
 
 impl DefectState {
@@ -31,6 +33,7 @@ impl DefectState {
             DefectState::New => "new",
             DefectState::Ongoing => "ongoing",
             DefectState::NotSeen => "not seen last night",
+            DefectState::Expected => "expected",
         }
     }
 }
@@ -68,6 +71,7 @@ impl<'c> News<'c> {
 
     pub(super) fn state(&self, defect: &FailureGroup<'_>) -> DefectState {
         match [defect.first_seen(), defect.last_seen()].map(|run| run.started >= self.night_start) {
+            _ if defect.is_expected() => DefectState::Expected,
             [true, _] => DefectState::New,
             [_, true] => DefectState::Ongoing,
             _ => DefectState::NotSeen,
@@ -91,10 +95,13 @@ impl<'c> News<'c> {
     /// Renders the section of the first page.
     pub(super) fn section(&self, catalog: &'c Catalog) -> Markup {
         let night: Vec<_> = catalog.runs.iter().take_while(|run| run.started >= self.night_start).collect();
-        let failed = night.iter().filter(|run| run.triage.is_some()).count();
+        let failed = night.iter().filter(|run| run.triage.is_some() && !run.is_expected).count();
+        let expected = night.iter().filter(|run| run.triage.is_some() && run.is_expected).count();
 
         let (defects, others): (Vec<_>, Vec<_>) = catalog.failures().into_iter().partition(FailureGroup::is_defect);
-        let undecided = Vec::from_iter(others.iter().filter(|group| self.state(group) != DefectState::NotSeen));
+        let undecided = Vec::from_iter(
+            others.iter().filter(|group| matches!(self.state(group), DefectState::New | DefectState::Ongoing)),
+        );
         let with_state = |state| Vec::from_iter(defects.iter().filter(|defect| self.state(defect) == state));
         let new = with_state(DefectState::New);
 
@@ -102,7 +109,8 @@ impl<'c> News<'c> {
             section {
                 h2 { "Last night" }
                 p {
-                    "Of " (counted(night.len(), "run")) ", " (failed) " did not pass. "
+                    "Of " (counted(night.len(), "run")) ", " (failed) " did not pass"
+                    @if expected > 0 { ", and " (expected) " failed as expected" } ". "
                     @match new.len() {
                         0 => "No defect is new.",
                         1 => "One defect is new.",

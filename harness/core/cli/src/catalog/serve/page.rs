@@ -5,16 +5,13 @@ use std::path::Path;
 use axum::extract::RawQuery;
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Response};
-use grudge_reports::html::layout::document;
+use grudge_reports::html::layout::{document, relative_link};
 use maud::{Markup, html};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::catalog::{RunEntry, UNFINISHED};
 
 /// The verdicts by which runs can be selected.
 pub(super) const VERDICTS: [&str; 4] = ["valid", "invalid", "unknown", UNFINISHED];
-/// The characters that are percent-encoded in the path of a link.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.');
 
 /// Puts the navigation and a title above the content of a page.
 pub(super) fn page(title: &str, main: Markup) -> Html<String> {
@@ -25,6 +22,7 @@ pub(super) fn page(title: &str, main: Markup) -> Html<String> {
             a href="/defects" { "Defects" }
             a href="/trends" { "Trends" }
             a href="/suites" { "Suites" }
+            a href="/searches" { "Searches" }
         }
         h1 { (title) }
     };
@@ -59,7 +57,7 @@ impl IntoResponse for Refusal {
 
 /// Returns the address of a file or folder of the store below a route.
 pub(super) fn link(route: &str, path: &Path) -> String {
-    format!("/{route}/{}", utf8_percent_encode(&path.to_string_lossy(), ESCAPED))
+    format!("/{route}/{}", relative_link(path))
 }
 
 /// Renders the start of a run, as a link to its report or else to its files.

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use grudge_testbed::store;
 use tokio::sync::{Mutex, watch};
 
 use super::page::Refusal;
@@ -52,11 +53,11 @@ impl Site {
     }
 
     /// Returns the file or folder at a path of a request. With all links resolved it must lie in the store, and there
-    /// in the folder of a run or a suite.
+    /// in the folder of a run, a suite or a search.
     pub(super) fn resolve(&self, path: &str) -> Result<PathBuf, Refusal> {
         let is_served = |path: &PathBuf| {
             let mut inside = path.ancestors().take_while(|folder| folder.starts_with(&self.store));
-            inside.any(|folder| grudge_testbed::store::is_run(folder) || grudge_testbed::store::is_suite(folder))
+            inside.any(|folder| store::is_run(folder) || store::is_suite(folder) || store::is_search(folder))
         };
 
         let found = self.store.join(path).canonicalize().ok().filter(is_served);
@@ -65,9 +66,17 @@ impl Site {
 
     /// Returns true for the report of a run, and not for a file of that name that a node has written.
     pub(super) fn is_report(&self, file: &Path) -> bool {
-        // The data of a node can look like a run, too. Only the outermost one is real.
-        let runs =
-            file.ancestors().filter(|folder| folder.starts_with(&self.store) && grudge_testbed::store::is_run(folder));
-        runs.last().is_some_and(|run| run.join("report.html") == file)
+        self.run_around(file).is_some_and(|run| run.join("report.html") == file)
+    }
+
+    /// Returns the folder of the search whose page a request names. One of an earlier release has no such file.
+    pub(super) fn search_with_page(&self, path: &str) -> Option<PathBuf> {
+        let folder = self.resolve(path.strip_suffix("/report.html")?).ok()?;
+        (store::is_search(&folder) && self.run_around(&folder).is_none()).then_some(folder)
+    }
+
+    /// Returns the run in whose folder a path lies. The data of a node can look like a run, too, so it is the outermost.
+    fn run_around<'p>(&self, path: &'p Path) -> Option<&'p Path> {
+        path.ancestors().filter(|folder| folder.starts_with(&self.store) && store::is_run(folder)).last()
     }
 }

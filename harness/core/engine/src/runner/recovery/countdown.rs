@@ -55,7 +55,7 @@ impl Countdown {
 }
 
 /// Returns the number with which an error begins, or the one that is all that follows its label.
-fn declared_length(error: &str) -> Option<u64> {
+pub(super) fn declared_length(error: &str) -> Option<u64> {
     let is_label = |text: &str| text.chars().all(|letter| letter.is_alphabetic() || " -_".contains(letter));
     let labelled = error.split_once([':', '=']).filter(|(label, _)| is_label(label));
 

@@ -10,6 +10,7 @@ use grudge_testbed::finding::first_words;
 use grudge_workloads::operation::ErrorKind;
 
 use super::UnrecoveredWorker;
+use super::countdown::declared_length;
 use crate::runner::failed_call::FailedCall;
 use crate::runner::log_signature;
 
@@ -93,6 +94,14 @@ impl<'h> Refusal<'h> {
         let nodes: Vec<_> = self.first.keys().copied().collect();
         let Event { f, error, .. } = self.last;
         let error = error.as_deref().unwrap_or_default();
+
+        // The node that reports a backlog has answered well. It is another that does not work it off.
+        if declared_length(error).is_some() {
+            return format!(
+                "since {}, the backlog that {f} reports has not been worked off: {error}",
+                self.beginning(history)
+            );
+        }
 
         let verb = match (self.kind, nodes.len()) {
             (ErrorKind::Unreadable, 1) => "gives an unreadable answer to every",

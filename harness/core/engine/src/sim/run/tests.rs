@@ -131,7 +131,7 @@ fn run_with(script: &str, kind: NodeEventKind) -> SimulatedRun {
         scheduler: spec.scheduler(None, LeaderDiscovery::Known),
         leaders: LeaderDiscovery::Known,
     };
-    play(&spec, setup, Study::default()).expect("the harness does not fail")
+    play(&spec, setup, Study::default(), &|_| std::ops::ControlFlow::Continue(())).expect("the harness does not fail")
 }
 
 #[test]

@@ -1,106 +1,35 @@
-//! The summary on the terminal, as text with colours, which are removed if the output is not a terminal.
+//! The summary of a run that leaves nothing out: all operations, faults, checks and counterexamples.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::sync::Mutex;
 
 use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 use grudge_checkers::history::{Event, Kind};
 use grudge_checkers::verdict::{Verdict, Witness};
-use grudge_linux::mutex;
-use grudge_testbed::console::names::{quoted, shortened, value_name};
+use grudge_testbed::console::names::{quoted, shortened};
+use grudge_testbed::console::text::escaped;
+use grudge_testbed::console::{program, width};
+use grudge_testbed::store::{self, exchanges};
 use owo_colors::OwoColorize;
 use serde_json::Value;
 
-use super::fault_words::FaultRow;
-use super::{CheckRecord, FaultSpan, Operations, Results, calls};
-pub use grudge_testbed::console::text::escaped;
-use grudge_testbed::console::{logging, program};
-use grudge_testbed::store::json;
-use grudge_testbed::store::{self, exchanges};
-
+use super::{colored, heading, verdict_line};
+use crate::fault_words::FaultRow;
 use crate::plot::seconds;
+use crate::{CheckRecord, FaultSpan, Operations, Results, calls};
+
+/// The indentation of a table below a verdict.
+const INDENTATION: &str = "  ";
 
 /// Maximum length of a receipt in characters; the history has all of it.
 const RECEIPT_WIDTH: usize = 100;
 
-/// The last error of `print`.
-static PRINT_ERROR: Mutex<Option<io::Error>> = Mutex::new(None);
-
-/// Prints a result on standard output. A closed pipe is ignored; [`take_print_error`] returns other errors.
-pub fn print(text: &str) {
-    let mut out = anstream::stdout();
-    if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush())
-        && error.kind() != io::ErrorKind::BrokenPipe
-    {
-        *mutex::lock(&PRINT_ERROR) = Some(error);
-    }
-}
-
-/// Prints a result as JSON.
-pub fn print_json(result: &impl serde::Serialize) -> anyhow::Result<()> {
-    print(&(json::pretty(result)? + "\n"));
-    Ok(())
-}
-
-/// Returns standard output for the content of a file. On a terminal, escape sequences are stripped.
-pub fn data_output() -> Box<dyn io::Write> {
-    if io::IsTerminal::is_terminal(&io::stdout()) {
-        Box::new(anstream::StripStream::new(io::stdout()))
-    } else {
-        Box::new(io::stdout())
-    }
-}
-
-/// Returns the error of a result that could not be printed, if there is one.
-pub fn take_print_error() -> Option<io::Error> {
-    mutex::lock(&PRINT_ERROR).take()
-}
-
-/// Prints an error on standard error.
-pub fn print_error(text: &str) {
-    let mut err = anstream::stderr();
-    let _ = writeln!(err, "{} {}", "grudge:".red().bold(), escaped(text));
-}
-
-/// Prints the progress of a long command, or the location of its output, on standard error.
-pub fn print_status(text: &str) {
-    if !logging::is_quiet() {
-        let _ = anstream::stderr().write_all(text.as_bytes());
-    }
-}
-
-/// Says which service each node of an application is, since all other lines name only nodes.
-fn services(results: &Results) -> Option<String> {
-    let system = results.spec.system.known()?;
-    let roles = system.roles.named(system.roles.fixed_size()?).into_iter().filter(|role| !role.nodes.is_empty());
-
-    let entries: Vec<String> = roles.map(|role| format!("{}: {}", role.name, role.node_names().join(", "))).collect();
-    Some(escaped(&format!("{}\n", entries.join("; "))))
-}
-
 /// Renders the summary of a run.
 #[must_use]
 pub fn summary(results: &Results, folder: Option<&Path>) -> String {
-    let mut text = String::new();
-    let spec = &results.spec;
-    let parameters: String = spec.parameters.iter().flat_map(|(name, value)| [", ", name, "=", &value.0]).collect();
-    let bugs: String = spec.bugs.iter().map(|bug| format!(", bug {}", value_name(bug))).collect();
-
-    let _ = writeln!(
-        text,
-        "{}  {}, {:.1} s, seed {}{bugs}{}",
-        results.test.bold(),
-        spec.nodes_and_workers(),
-        results.seconds,
-        spec.seed,
-        escaped(&parameters.replace('\n', " "))
-    );
-
-    text.extend(services(results));
+    let mut text = heading(results);
     text += &tables(&results.operations, &results.faults);
     text.extend(results.disturbance().iter().map(|line| format!("\n{line}\n")));
     text.extend(results.shortfall().map(|shortfall| format!("\n{shortfall}\n")));
@@ -109,15 +38,16 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
     text.extend(results.triage.as_ref().map(|triage| escaped(&format!("triage: {triage}\n"))));
     text.extend(results.museum.as_ref().map(|row| escaped(&row.summary())));
     text.extend(folder.map(|folder| format!("report: {}\n", store::relative(&folder.join("report.html")))));
-    text.extend(folder.filter(|_| results.witness().is_some()).map(|folder| {
-        escaped(&format!("to file a bug: {} report {} --markdown\n", program::name(), quoted(&store::relative(folder))))
-    }));
-    let _ = writeln!(text, "verdict: {}", colored(&results.verdict).bold());
-    text
+
+    if let Some(folder) = folder.filter(|_| results.witness().is_some()) {
+        let command = format!("{} report {} --markdown", program::name(), quoted(&store::relative(folder)));
+        let _ = writeln!(text, "{}", escaped(&width::command("to file a bug", &command)));
+    }
+    width::fitted(&text) + &verdict_line(&results.verdict)
 }
 
 /// Quotes the system for the most frequent error of a run without a verdict, if most of its operations had an error.
-fn commonest_error(results: &Results, folder: &Path) -> Option<String> {
+pub(super) fn commonest_error(results: &Results, folder: &Path) -> Option<String> {
     let total = results.total();
     if !matches!(results.verdict, Verdict::Unknown { .. }) || total.fail + total.info < total.ok {
         return None;
@@ -151,13 +81,13 @@ pub fn judgements(judgements: &[CheckRecord]) -> String {
         }
     }
 
-    text
+    width::fitted(&text)
 }
 
 /// Renders a counterexample: the operations that contradict each other, and the explanation.
 #[must_use]
 pub fn witness(witness: &Witness) -> String {
-    format!("  {}\n{}", escaped(&witness.reason), events(&witness.events))
+    width::fitted(&format!("  {}\n", escaped(&witness.reason))) + &events(&witness.events)
 }
 
 /// Renders events as an indented table, and none as nothing.
@@ -175,7 +105,7 @@ pub fn indented_table(header: Vec<String>, rows: impl Iterator<Item = Vec<String
         table.add_row(row.iter().map(|cell| escaped(cell)));
     }
 
-    table.to_string().lines().map(|line| format!("  {line}\n")).collect()
+    table.trim_fmt().lines().map(|line| format!("{INDENTATION}{line}\n")).collect()
 }
 
 fn row(event: &Event) -> [String; 10] {
@@ -195,8 +125,8 @@ fn row(event: &Event) -> [String; 10] {
 
 /// Renders the tables of operations and of faults, each after an empty line.
 pub fn tables(by_name: &BTreeMap<String, Operations>, spans: &[FaultSpan]) -> String {
-    let of_operations = format!("\n{}\n", operations(by_name));
-    if spans.is_empty() { of_operations } else { format!("{of_operations}\n{}\n", faults(spans)) }
+    let of_operations = format!("\n{}\n", operations(by_name).trim_fmt());
+    if spans.is_empty() { of_operations } else { format!("{of_operations}\n{}\n", faults(spans).trim_fmt()) }
 }
 
 fn operations(by_name: &BTreeMap<String, Operations>) -> Table {
@@ -250,9 +180,15 @@ fn faults(spans: &[FaultSpan]) -> Table {
     table
 }
 
-fn table() -> Table {
+/// Creates a table without lines, whose long cells are broken to fit the terminal.
+pub fn table() -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    table.load_preset(presets::NOTHING);
+
+    if let Some(columns) = width::columns() {
+        let room = u16::try_from(columns - INDENTATION.len()).unwrap_or(u16::MAX);
+        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(room);
+    }
     table
 }
 
@@ -265,16 +201,8 @@ fn align_right(table: &mut Table, columns: RangeInclusive<usize>) {
     }
 }
 
-fn colored(verdict: &Verdict) -> String {
-    match verdict {
-        Verdict::Valid => verdict.name().green().to_string(),
-        Verdict::Unknown { .. } => verdict.name().yellow().to_string(),
-        Verdict::Invalid { .. } => verdict.name().red().to_string(),
-    }
-}
-
 /// Renders a JSON value in one line, shortened; a string without its quotes, unless it would look like another value.
-pub(super) fn short(value: &Value) -> String {
+fn short(value: &Value) -> String {
     let text = match value {
         Value::String(text) if serde_json::from_slice::<Value>(text.as_bytes()).is_err() => text.clone(),
         other => other.to_string(),

@@ -1,0 +1,120 @@
+//! Mistakes on the command line, with the way to what was probably meant.
+
+use std::error::Error as _;
+use std::ffi::OsString;
+use std::num::{ParseFloatError, ParseIntError};
+use std::path::Path;
+
+use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use grudge_testbed::console::names::{listed, quoted};
+use grudge_testbed::console::program;
+use grudge_testbed::store::bundled::similar;
+use grudge_testbed::system::System;
+
+/// The names that other tools have for our commands, each before ours.
+const COMMANDS_ELSEWHERE: &[(&str, &str)] = &[
+    ("run", "test"),
+    ("start", "up"),
+    ("simulate", "sim"),
+    ("search", "explore"),
+    ("fuzz", "explore"),
+    ("analyze", "check"),
+    ("verify", "check"),
+    ("minimize", "shrink"),
+    ("test-all", "suite"),
+    ("new", "init"),
+    ("ls", "list"),
+    ("clean", "prune"),
+    ("version", "--version"),
+];
+
+/// The same for options, and for those that our own commands name differently since they are not quite the same. The first
+/// that the command has counts.
+const OPTIONS_ELSEWHERE: &[(&[&str], &[&str])] = &[
+    (&["time-limit", "duration", "budget", "time", "limit"], &["time", "budget"]),
+    (&["clients", "workers", "threads"], &["concurrency"]),
+    (&["node-count", "node", "replicas"], &["nodes"]),
+    (&["nemesis-interval", "interval"], &["fault-gap"]),
+    (&["test-count", "runs", "count", "repeat"], &["runs", "seeds", "tries"]),
+    (&["parallel", "j"], &["jobs"]),
+    (&["output", "out", "dir", "o"], &["output", "store"]),
+    (&["checker"], &["model"]),
+    (&["port"], &["listen"]),
+];
+
+/// Returns the message for a command line that the parser has refused, or none if the parser's own says it best.
+pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) -> Option<String> {
+    let context = |kind| match error.get(kind) {
+        Some(ContextValue::String(text)) => Some(text.as_str()),
+        _ => None,
+    };
+    let command = args.iter().skip(1).find_map(|word| grudge.find_subcommand(word));
+
+    match error.kind() {
+        ErrorKind::InvalidSubcommand if command.is_none() => of_command(context(ContextKind::InvalidSubcommand)?),
+        ErrorKind::UnknownArgument => of_option(context(ContextKind::InvalidArg)?, command?, grudge),
+        ErrorKind::ValueValidation => {
+            let expected = match error.source()? {
+                cause if cause.is::<ParseIntError>() => "a whole number that is not negative",
+                cause if cause.is::<ParseFloatError>() => "a number",
+                _ => return None,
+            };
+            let value = context(ContextKind::InvalidValue)?;
+            Some(format!("invalid value '{value}' for '{}': expected {expected}", context(ContextKind::InvalidArg)?))
+        }
+        _ => None,
+    }
+}
+
+fn of_command(word: &str) -> Option<String> {
+    let meant = match COMMANDS_ELSEWHERE.iter().find(|(theirs, _)| *theirs == word) {
+        Some((_, ours)) => (*ours).to_owned(),
+        None if System::named(word).is_ok() || Path::new(word).is_file() => format!("test {}", quoted(word)),
+        None => return None,
+    };
+    Some(format!("unrecognized subcommand '{word}'; did you mean `{} {meant}`?", program::name()))
+}
+
+fn of_option(word: &str, command: &Command, grudge: &Command) -> Option<String> {
+    let name = word.strip_prefix('-')?.trim_start_matches('-').split('=').next()?.replace('_', "-");
+
+    // The options of a command with commands of its own may be those of one of these.
+    if name.is_empty() || command.has_subcommands() {
+        return None;
+    }
+
+    let own_name = command.get_name();
+    let others: Vec<String> = grudge
+        .get_subcommands()
+        .filter(|other| !other.is_hide_set() && options(other).any(|option| option == name))
+        .map(|other| format!("`{}`", other.get_name()))
+        .collect();
+
+    let advice = match nearest_option(&name, command) {
+        _ if own_name == "test" && name == "sim" => format!("`{} sim` runs a test in simulation", program::name()),
+        _ if own_name == "sim" && name == "real" => format!("`{} test` runs a test on real processes", program::name()),
+        Some(nearest) => format!("did you mean `--{nearest}`?"),
+        None if others.is_empty() => format!("`{} {own_name} --help` lists its options", program::name()),
+        None => format!("it is an option of {}, and not of `{own_name}`", listed(&others)),
+    };
+    Some(format!("unexpected argument '{word}'; {advice}"))
+}
+
+fn nearest_option<'c>(name: &str, command: &'c Command) -> Option<&'c str> {
+    let translated = OPTIONS_ELSEWHERE.iter().filter(|(theirs, _)| theirs.contains(&name)).flat_map(|(_, ours)| *ours);
+    if let Some(option) = translated.filter_map(|ours| options(command).find(|option| option == ours)).next() {
+        return Some(option);
+    }
+
+    // A single letter stands for an option that begins with it, and the usual ones come first.
+    if name.len() == 1 {
+        let usual = command.get_arguments().filter(|option| !option.is_hide_short_help_set());
+        return usual.filter_map(clap::Arg::get_long).find(|option| option.starts_with(name));
+    }
+    similar(name, options(command)).into_iter().min_by_key(|option| option.len().abs_diff(name.len()))
+}
+
+fn options(command: &Command) -> impl Iterator<Item = &str> {
+    command.get_arguments().filter(|option| !option.is_hide_set()).filter_map(clap::Arg::get_long)
+}

@@ -1,0 +1,179 @@
+//! Mistakes in the files that people write, in the words of those files.
+//!
+//! Serde speaks of fields, variants, sequences and structs, and gives a format nothing but the finished sentence. So its
+//! few forms of sentences are read here. One that is not among them is passed on as it is.
+
+use super::bundled::{did_you_mean, similar};
+
+/// The key and the value of the line at which an error points, as they are written.
+#[derive(Clone, Copy)]
+struct Written<'t> {
+    key: &'t str,
+    value: &'t str,
+}
+
+/// Describes an error in this text of TOML: its line with a mark, what is wrong there, and what to write instead.
+pub fn of_toml(error: &toml::de::Error, text: &str) -> String {
+    let mut error = error.clone();
+    error.set_input(Some(text));
+
+    let (before, value) = error.span().and_then(|span| text.get(..span.start).zip(text.get(span))).unwrap_or_default();
+    let key = before.trim_end().strip_suffix('=').and_then(|line| line.trim_end().rsplit([' ', '\n', '{', ',']).next());
+    let mut sentence = reworded(error.message(), key.map(|key| Written { key, value }));
+
+    // It is easy to forget that a table has no end, and to add a key of the whole file below it.
+    let table = before.lines().rfind(|line| line.starts_with('[')).filter(|_| before.ends_with('\n'));
+    if let Some(table) = table.filter(|_| error.message().starts_with(UNKNOWN_KEY) && !sentence.ends_with("?)")) {
+        sentence +=
+            &format!("\nthis line belongs to {}; keys of the whole file stand before its first table", table.trim());
+    }
+
+    let whole = error.to_string().replacen("TOML parse error at ", "", 1);
+    match whole.rsplit_once(error.message()) {
+        Some((place, rest)) => format!("{place}{sentence}{}", rest.trim_end()),
+        None => whole,
+    }
+}
+
+/// Rewords a message of serde whose place is not known.
+pub fn in_plain_words(message: &str) -> String {
+    reworded(message, None)
+}
+
+const UNKNOWN_KEY: &str = "unknown field `";
+
+fn reworded(message: &str, written: Option<Written<'_>>) -> String {
+    if let Some((key, known)) = message.strip_prefix(UNKNOWN_KEY).and_then(|rest| rest.split_once("`, ")) {
+        return format!("unknown key `{key}`{}", alternatives(key, known, "the keys here are"));
+    }
+    if let Some((word, known)) = message.strip_prefix("unknown variant `").and_then(|rest| rest.split_once("`, ")) {
+        return format!("unknown word `{word}`{}", alternatives(word, known, "the choices are"));
+    }
+    if let Some(key) = message.strip_prefix("missing field ") {
+        return format!("the key {key} is missing");
+    }
+    if let Some(key) = message.strip_prefix("duplicate field ") {
+        return format!("the key {key} is given twice");
+    }
+    if message.starts_with("data did not match any variant") {
+        return "this value has none of the forms that its key can have; the manual lists them".to_owned();
+    }
+    if message.starts_with("wanted exactly 1 element") {
+        return "this table must have exactly one key".to_owned();
+    }
+
+    let is_mismatch = ["invalid type: ", "invalid value: ", "invalid length "].iter().any(|it| message.starts_with(it));
+    let expected = match message.rsplit_once(", expected ") {
+        Some((_, expected)) if is_mismatch => expected,
+        _ if message.starts_with("wanted string or table") => "a word in quotes, or a table",
+        // The library for durations explains its grammar.
+        _ if message.contains("failed to parse") && message.contains("duration") => "a duration string",
+        _ => return message.to_owned(),
+    };
+
+    let subject = written.map_or_else(|| "this".to_owned(), |written| format!("`{}`", written.key));
+    let Form { description, example } = Form::of(expected, written.map_or("", |written| written.value));
+    match written.zip(example) {
+        Some((written, example)) => format!("{subject} must be {description}, as in: {} = {example}", written.key),
+        None => format!("{subject} must be {description}"),
+    }
+}
+
+/// Suggests the nearest of the names that serde has listed in backticks, or else lists all.
+fn alternatives(wrong: &str, listed: &str, introduction: &str) -> String {
+    let known: Vec<&str> = listed.split('`').skip(1).step_by(2).collect();
+
+    let usual_spelling = wrong.to_lowercase().replace('_', "-");
+    let mut near = similar(&usual_spelling, known.iter().copied());
+    near.extend(known.iter().filter(|name| name.len() > 2 && usual_spelling.starts_with(**name)));
+
+    match near.into_iter().min_by_key(|name| strsim::damerau_levenshtein(&usual_spelling, name)) {
+        Some(nearest) => did_you_mean(&[nearest]),
+        None if known.is_empty() => String::new(),
+        None => format!("; {introduction} {}", known.join(", ")),
+    }
+}
+
+/// What a value has to be.
+struct Form {
+    description: String,
+    /// The wrong value in that form, as far as that can be guessed.
+    example: Option<String>,
+}
+
+impl Form {
+    fn of(expected: &str, value: &str) -> Form {
+        let form = |description: &str, example| Form { description: description.to_owned(), example };
+        let bare = value.trim_matches(['"', '\'']);
+        let is_number = bare.parse::<u32>().is_ok();
+        let is_scalar = !value.starts_with(['[', '{']) && !value.contains('\n');
+
+        match expected {
+            "a sequence" => form("a list", is_scalar.then(|| as_list(bare))),
+            "a string" | "path string" => form("a text in quotes", is_scalar.then(|| format!("{bare:?}"))),
+            "a boolean" => form("true or false, without quotes", None),
+            "f32" | "f64" => form("a number", None),
+            "u8" => form("a whole number from 0 to 255", None),
+            "u16" => form("a whole number from 0 to 65535", bare.parse::<u16>().is_ok().then(|| bare.to_owned())),
+            "u32" | "u64" | "usize" => form("a whole number that is not negative", is_number.then(|| bare.to_owned())),
+            "i32" | "i64" => form("a whole number", is_number.then(|| bare.to_owned())),
+            _ if expected.ends_with("duration string") => {
+                form("a duration with its unit", Some(format!("\"{}s\"", if is_number { bare } else { "10" })))
+            }
+            _ if expected == "a map" || expected.starts_with("struct ") => form("a table of keys and values", None),
+            _ if expected.starts_with("enum ") || expected.ends_with(" identifier") => form("a word in quotes", None),
+            _ => form(expected, None),
+        }
+    }
+}
+
+/// Writes a text as a list of its parts between commas, or else of its words.
+fn as_list(text: &str) -> String {
+    let is_enumeration = text.split(',').all(|part| !part.trim().contains(' '));
+    let parts = text.split(if is_enumeration { ',' } else { ' ' }).map(str::trim).filter(|part| !part.is_empty());
+    toml::Value::from(parts.collect::<Vec<_>>()).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[derive(Debug, Default, Deserialize)]
+    #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+    struct File {
+        client_port: u16,
+        command: Vec<String>,
+        time: jiff::SignedDuration,
+        inner: Option<Box<File>>,
+        role: Option<Role>,
+    }
+
+    #[derive(Debug, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    enum Role {
+        Leader,
+        Follower,
+    }
+
+    #[test]
+    fn each_mistake_ends_with_its_remedy() {
+        let table = [
+            ("client_port = 1", "unknown key `client_port` (did you mean `client-port`?)"),
+            ("colour = 1", "unknown key `colour`; the keys here are client-port, command, time, inner, role"),
+            ("[inner]\nnodes = 3", "belongs to [inner]; keys of the whole file stand before its first table"),
+            ("client-port = '80'", "`client-port` must be a whole number from 0 to 65535, as in: client-port = 80"),
+            ("command = 'python3 kv.py'", r#"`command` must be a list, as in: command = ["python3", "kv.py"]"#),
+            ("inner = { time = 7 }", r#"`time` must be a duration with its unit, as in: time = "7s""#),
+            ("time = 'soon'", r#"`time` must be a duration with its unit, as in: time = "10s""#),
+            ("inner = 1", "`inner` must be a table of keys and values"),
+            ("role = 'leeder'", "unknown word `leeder` (did you mean `leader`?)"),
+        ];
+
+        for (text, ending) in table {
+            let message = of_toml(&toml::from_str::<File>(text).expect_err(text), text);
+            assert!(message.starts_with("line ") && message.ends_with(ending), "{message}");
+        }
+    }
+}
