@@ -25,10 +25,11 @@ fn words_of(name: &str) -> Vec<String> {
     in_code.flat_map(|code| code.split(is_separator)).map(str::to_owned).collect()
 }
 
-/// Extracts the valid names from an error: "expected one of `a`, `b`", or "available keys: a, b".
+/// Extracts the valid names from an error: "the keys here are a, b", or "expected one of `a`, `b`".
 fn offered(error: &str) -> Vec<String> {
-    if let Some((_, keys)) = error.split_once("available keys: ") {
-        return keys.trim().split(", ").map(str::to_owned).collect();
+    let introductions = ["the keys here are ", "the choices are ", "available keys: "];
+    if let Some((_, names)) = introductions.iter().find_map(|words| error.split_once(words)) {
+        return names.lines().take(1).flat_map(|line| line.split(", ")).map(str::to_owned).collect();
     }
     let (_, list) = error.split_once("expected").unwrap_or_else(|| panic!("no names are offered: {error}"));
     list.split('`').skip(1).step_by(2).map(str::to_owned).collect()
