@@ -81,17 +81,18 @@ pub fn with_bands(witness: &Witness, checker: Option<Checker>, bands: &[Band]) -
     with_wrong_answer(witness, checker, bands, None)
 }
 
-/// Draws what [`with_bands`] does. If that would mark no operation, it marks the one that ends with the event of this
-/// index.
+/// Draws what [`with_bands`] does. The operation that it marks is the one which ends with the event of this index.
 #[must_use]
 pub fn with_wrong_answer(witness: &Witness, checker: Option<Checker>, bands: &[Band], wrong: Option<u64>) -> String {
     let checker = checker.filter(|checker| matches!(checker, Checker::Linearizable(_)));
-    let mut repairs =
-        checker.map(|checker| Repairs::of(&witness.events.iter().cloned().collect(), checker)).unwrap_or_default();
     let (names, bars) = bars(&witness.events);
-    if repairs.misfit.is_none() && bars.iter().all(|bar| bar.gap.is_none()) {
-        let is_wrong = |bar: &&Bar<'_>| bar.end.is_some_and(|(_, end)| Some(end.index) == wrong);
-        repairs.misfit = bars.iter().find(is_wrong).map(|bar| bar.call);
+    let is_wrong = |bar: &&Bar<'_>| bar.end.is_some_and(|(_, end)| Some(end.index) == wrong);
+    let wrong_call = bars.iter().find(is_wrong).map(|bar| bar.call);
+
+    let history = || witness.events.iter().cloned().collect();
+    let mut repairs = checker.map(|checker| Repairs::of(&history(), checker, wrong_call)).unwrap_or_default();
+    if bars.iter().all(|bar| bar.gap.is_none()) {
+        repairs.misfit = repairs.misfit.or(wrong_call);
     }
 
     let left = MARGIN + LETTER * (names.iter().map(|name| name.chars().count()).max().unwrap_or(0) + 2);

@@ -87,7 +87,7 @@ fn accuracy(history: &PairedHistory<'_>) -> Diagnosis {
     let members = last.len();
     last.into_values().find(|(_, end)| !all_alive(&end.value, members)).map_or_else(Diagnosis::valid, |(read, end)| {
         let reason = format!(
-            "long after the last fault {members} nodes answer, and the view of {} is {}",
+            "long after the last fault, every member should be seen alive, but the view of {} is {}",
             read.node().unwrap_or("a node"),
             end.value
         );

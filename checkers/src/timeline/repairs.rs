@@ -27,7 +27,8 @@ pub(super) struct Repairs {
 }
 
 impl Repairs {
-    pub(super) fn of(history: &History, checker: Checker) -> Repairs {
+    /// `wrong` is the only operation that may be the misfit, if the caller has chosen one.
+    pub(super) fn of(history: &History, checker: Checker, wrong: Option<usize>) -> Repairs {
         let operations = history.operations().unwrap_or_default();
         // A check with other parameters may have found it.
         if operations.len() > MAX_OPERATIONS || !matches!(checker.check(history, &LIMITS), Verdict::Invalid { .. }) {
@@ -36,8 +37,9 @@ impl Repairs {
 
         let mut answered: Vec<_> = operations.iter().filter(|it| it.outcome() == Outcome::Ok).collect();
         by_number::sort(&mut answered, |operation| operation.ret);
-        let (misfit, order) =
-            answered.iter().rev().find_map(|it| Some((it.call, order_without(history, it, checker)?))).unzip();
+
+        let mut suspects = answered.iter().rev().filter(|it| wrong.is_none_or(|wrong| it.call == wrong));
+        let (misfit, order) = suspects.find_map(|it| Some((it.call, order_without(history, it, checker)?))).unzip();
         let reads = answered.iter().filter(|operation| operation.invoke.value.is_null());
         let legal_results = reads.filter_map(|read| Some((read.call, legal_results(history, read.ret?, checker))));
 

@@ -11,6 +11,7 @@ use grudge_testbed::console::text::plain;
 use grudge_testbed::finding::legacy::class;
 use grudge_testbed::finding::{CheckId, Finding, is_unnamed};
 use grudge_testbed::spec::TestSpec;
+use grudge_workloads::check::FailedAssertion;
 use grudge_workloads::operation::Declarations;
 use grudge_workloads::registry;
 
@@ -158,6 +159,10 @@ impl Results {
             }
             (_, Some(event)) => headline(format!("{}{}", self.anomaly_at(record, event), self.circumstances()), None),
             _ if CheckId::Logs.made(record) => headline("Fatal log line".to_owned(), Some(reason)),
+            _ if CheckId::Replicas.made(record) => {
+                let breach = capitalized(Promise::of(record, &self.spec).breach);
+                headline(format!("{breach}{}", self.circumstances()), Some(reason))
+            }
             _ => headline(format!("Violation of `{check}`{}", self.circumstances()), Some(reason)),
         }
     }
@@ -191,18 +196,17 @@ impl Results {
         // Without a counterexample, the best guess is the last fault, and that of a node that has crashed.
         let has_hit = |span: &FaultSpan, node: Option<&str>| node.is_some_and(|node| span.has_hit(node));
         let last_fault = begun.clone().rfind(|span| has_hit(span, crashed)).or(begun.clone().next_back());
-        let first_event = self.witness().and_then(|witness| witness.events.first());
+
+        // No fault has taken a write before it was sent.
+        let first_event = self.lost_write().filter(|lost| !lost.faults.is_empty()).map(|lost| lost.call);
+        let first_event = first_event.or_else(|| self.witness()?.events.first());
         let last_start = last_fault.map_or(0.0, |span| span.start);
         let since = first_event.map_or(last_start, |event| seconds(event.time));
-
-        // What has come after the fault that took a write only distracts from it.
-        let taker = self.lost_write().and_then(|lost| lost.fault).filter(|span| span.ends_with_restart());
-        let until = taker.map_or(moment, |span| span.end.unwrap_or(moment).min(moment));
 
         // Faults that are in force come first, then those of the node that has answered, then the latest.
         let node = self.failing_node();
         let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
-        let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, until)).rev().collect();
+        let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
         faults.shared_sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
         faults.truncate(MAX_FAULTS);
         faults.shared_sort_by(|one, other| one.start.total_cmp(&other.start));
@@ -216,6 +220,11 @@ impl Results {
         let clauses = clause("after", &ended, Tense::Afterwards) + &clause("while", &in_force, Tense::During);
         if !clauses.is_empty() {
             return clauses;
+        }
+
+        // The first refusal is only the beginning of a failure to recover.
+        if self.leading_check().is_some_and(|record| CheckId::Liveness.made(record)) {
+            return ", after the last fault had ended".to_owned();
         }
 
         let ends = self.faults.iter().filter(|span| span.was_in_force()).filter_map(|span| span.end);
@@ -253,11 +262,19 @@ pub fn wrong_answer<'a>(events: &'a [Event], anomaly: Option<&str>, declarations
     if anomaly == Some("stale") {
         answers.pop();
     }
-    answers.last().map(|at| &events[*at]).or(events.last())
+
+    // A refusal that began after all answers is in the counterexample because it contradicts them.
+    let is_after_all = |at: &usize| answers.iter().all(|answer| Some(*answer) < beginning(*at));
+    let refusal = events.len().checked_sub(1).filter(|at| events[*at].kind == Kind::Fail).filter(is_after_all);
+    refusal.or(answers.last().copied()).map(|at| &events[at]).or(events.last())
 }
 
 /// Returns the name of an anomaly in the field's terms, or else words for the promise that it breaks.
 fn anomaly_name(record: &CheckRecord, spec: &TestSpec) -> String {
+    // Its detail is a line of the user's code.
+    if record.checker == FailedAssertion::CHECK {
+        return "failed assertion of the test".to_owned();
+    }
     if let Some(name) = named_anomaly(record) {
         return name;
     }

@@ -19,8 +19,8 @@ const TRACED_TIME: Duration = Duration::from_secs(1);
 pub struct LostWrite<'r> {
     pub call: &'r Event,
     pub acknowledgement: &'r Event,
-    /// The first fault from its acknowledgement on that may have taken it: a crash, or else any other.
-    pub fault: Option<&'r FaultSpan>,
+    /// The faults from its call until that read, of which any may have taken it.
+    pub faults: Vec<&'r FaultSpan>,
     /// The answer that lacks it.
     pub read: &'r Event,
 }
@@ -42,10 +42,8 @@ impl Results {
         let write = earlier.iter().rfind(|call| effect_of(&call.first.f, &declarations).is_some_and(Effect::writes))?;
         let acknowledgement = write.completion?;
 
-        let since = seconds(acknowledgement.time);
-        let mut faults = self.faults.iter().filter(|span| span.overlaps(since, seconds(read.time)));
-        let fault = faults.clone().find(|span| span.ends_with_restart()).or_else(|| faults.next());
-        Some(LostWrite { call: write.first, acknowledgement, fault, read })
+        let faults = self.faults.iter().filter(|span| span.overlaps(seconds(write.first.time), seconds(read.time)));
+        Some(LostWrite { call: write.first, acknowledgement, faults: faults.collect(), read })
     }
 
     /// Returns the times of the history whose system calls say most about the violation.
@@ -58,17 +56,17 @@ impl Results {
 
         let acknowledged = Duration::from_nanos(lost.acknowledgement.time);
         let start = Duration::from_nanos(lost.call.time).max(acknowledged.saturating_sub(TRACED_TIME));
-        let end = Duration::try_from_secs_f64(lost.end()).unwrap_or_default().min(acknowledged + TRACED_TIME);
+        let end = Duration::try_from_secs_f64(lost.deadline()).unwrap_or_default().min(acknowledged + TRACED_TIME);
         start..end + Duration::from_millis(1)
     }
 }
 
 impl LostWrite<'_> {
-    /// Returns the second of its fault if that came after the acknowledgement, and otherwise that of the read.
-    pub(crate) fn end(&self) -> f64 {
-        match self.fault {
-            Some(fault) if fault.start >= seconds(self.acknowledgement.time) => fault.start,
-            _ => seconds(self.read.time),
-        }
+    /// Returns the second by which the write should have been safe: that of the first crash after its acknowledgement, or
+    /// else that of the read.
+    pub(crate) fn deadline(&self) -> f64 {
+        let is_later_crash =
+            |span: &&&FaultSpan| span.ends_with_restart() && span.start >= seconds(self.acknowledgement.time);
+        self.faults.iter().find(is_later_crash).map_or(seconds(self.read.time), |crash| crash.start)
     }
 }

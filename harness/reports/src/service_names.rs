@@ -8,9 +8,9 @@ use regex_lite::{Captures, Regex};
 
 use crate::Results;
 
-/// A text in backticks or a path, which are left as they are, or else the name of a node.
+/// A text in backticks or quotes, or a path, which are left as they are, or else the name of a node.
 static QUOTED_OR_NODE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"`[^`]*`|\S*/\S*|\bn\d+\b").expect("the pattern is valid"));
+    LazyLock::new(|| Regex::new(r#"`[^`]*`|"[^"]*"|\S*/\S*|\bn\d+\b"#).expect("the pattern is valid"));
 
 /// The services of a run. Only a system whose roles have counts has any, as that of a Compose file does.
 #[derive(Default)]

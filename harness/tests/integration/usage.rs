@@ -52,7 +52,7 @@ fn a_mistake_leads_to_its_remedy() {
         ("system = 'raft'\ntime = 10".to_owned(), "test test.toml", r#"time = "10s""#),
         (step("when = { after = '3s' }\nfault = 'kill:one'"), "test test.toml", r#"`at = "3s"`"#),
         (step("fault = 'kill'"), "test test.toml", r#"as in "kill:leader""#),
-        (step("fault = { kill = 'one', hold = '1s' }"), "test test.toml", "stand beside `fault`"),
+        (step("fault = { kill = 'one', pause = 'one' }"), "test test.toml", "stand beside `fault`"),
         ("[[test]]\nsystem = 'raft'".to_owned(), "test test.toml", "use `grudge suite test.toml`"),
         ("like = 'raft'\nname = 'x'".to_owned(), "suite test.toml", "use `grudge test test.toml`"),
         (String::new(), "test test.tmol", "did you mean `test.toml`?"),
@@ -62,6 +62,9 @@ fn a_mistake_leads_to_its_remedy() {
         (String::new(), "test raft --time-limit 10", "did you mean `--time`?"),
         (String::new(), "test raft --fresh", "it is an option of `explore`"),
         (String::new(), "test raft --nodes n1,n2", "--hosts"),
+        (String::new(), "test raft --faults kill pause", "--faults kill,pause"),
+        (String::new(), "sim --system raft", "`grudge sim raft`"),
+        ("time = '1s'".to_owned(), "test test.toml", "must name its system"),
         (String::new(), "test raft --keys many", "expected a whole number"),
     ];
 

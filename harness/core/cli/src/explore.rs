@@ -158,24 +158,19 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let stored = StoredSearch::read(report.folder())?;
     if args.json {
         terminal::print(&report.to_json()?);
-    } else if logging::wants_full_summary() {
-        terminal::print_fitted(&terminal::escaped(&report.summary()));
-        suggest_next_step(args, &report);
     } else {
-        print_screen(&stored, || suggest_next_step(args, &report));
+        match logging::wants_full_summary() {
+            true => terminal::print_fitted(&terminal::escaped(&report.summary())),
+            false => terminal::print(&stored.screen()),
+        }
+        suggest_next_step(args, &report);
+        terminal::print(&stored.verdict_line());
     }
 
     if let Some(file) = &args.summary {
         output::append_summary(file, &stored.markdown())?;
     }
     Ok(report.exit())
-}
-
-/// Prints the summary of a search that fits a screen. `suggest` names the next step.
-pub(super) fn print_screen(search: &StoredSearch, suggest: impl FnOnce()) {
-    terminal::print(&search.screen());
-    suggest();
-    terminal::print(&search.verdict_line());
 }
 
 fn suggest_next_step(args: &ExploreArgs, report: &SearchReport) {

@@ -93,7 +93,7 @@ fn of_search(args: &ReportArgs) -> Result<Exit, Failure> {
     }
     match args.json {
         true => terminal::print(&search.json),
-        false => super::explore::print_screen(&search, || {}),
+        false => terminal::print(&(search.screen() + &search.verdict_line())),
     }
     Ok(search.exit())
 }

@@ -6,13 +6,10 @@ use grudge_testbed::store::RunFolder;
 
 /// Prints the summary of a run, with further lines about it. `suggest` names the next step.
 pub(super) fn print(results: &Results, folder: &RunFolder, further_lines: &str, suggest: impl FnOnce()) {
-    if logging::wants_full_summary() {
-        terminal::print(&terminal::summary(results, Some(folder.path())));
-        terminal::print_fitted(further_lines);
-        return suggest();
-    }
-
-    terminal::print(&terminal::screen(results, folder.path()));
+    terminal::print(&match logging::wants_full_summary() {
+        true => terminal::details(results, Some(folder.path())),
+        false => terminal::screen(results, folder.path()),
+    });
     terminal::print_fitted(further_lines);
     suggest();
 

@@ -301,13 +301,16 @@ impl RequestedTest {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let meant = if path.exists() { String::new() } else { did_you_mean_file(path) };
         let text = fs::read_to_string(path).map_err(|error| invalid(&format!("{error}{meant}")))?;
-        let is_test = !compose::is_compose_file(path)
-            && text
-                .parse::<Table>()
-                .map_err(|error| invalid(&file_mistake::of_toml(&error, &text)))?
-                .contains_key("system");
+        let keys = match compose::is_compose_file(path) {
+            true => Table::new(),
+            false => text.parse().map_err(|error| invalid(&file_mistake::of_toml(&error, &text)))?,
+        };
 
-        if !is_test {
+        if !keys.contains_key("system") {
+            if !keys.contains_key("name") && ["script", "faults", "time"].iter().any(|key| keys.contains_key(*key)) {
+                return Err(invalid(&r#"a test must name its system before its first table, as in: system = "raft""#));
+            }
+
             let system = System::parse(path, &text)?;
             warn_of_mistakes(&system, None);
             return Ok(RequestedTest::System(SystemRef::Described(Box::new(system))));

@@ -2,7 +2,7 @@
 
 use std::error::Error as _;
 use std::ffi::OsString;
-use std::num::{ParseFloatError, ParseIntError};
+use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 use std::path::Path;
 
 use clap::Command;
@@ -53,9 +53,20 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
 
     match error.kind() {
         ErrorKind::InvalidSubcommand if command.is_none() => of_command(context(ContextKind::InvalidSubcommand)?),
-        ErrorKind::UnknownArgument => of_option(context(ContextKind::InvalidArg)?, command?, grudge),
+        ErrorKind::UnknownArgument => match context(ContextKind::InvalidArg)? {
+            word if word.starts_with('-') => of_option(word, command?, grudge),
+            word => of_further_value(word, command?, args),
+        },
+        ErrorKind::MissingRequiredArgument => {
+            let [_, system] = args.windows(2).find(|pair| pair[0] == "--system")? else { return None };
+            let line = format!("{} {} {}", program::name(), command?.get_name(), quoted(system.to_str()?));
+            options(command?)
+                .any(|option| option == "workload")
+                .then(|| format!("the system needs no option: `{line}`"))
+        }
         ErrorKind::ValueValidation => {
             let expected = match error.source()? {
+                cause if cause.downcast_ref().is_some_and(is_too_large) => "a smaller number",
                 cause if cause.is::<ParseIntError>() => "a whole number that is not negative",
                 cause if cause.is::<ParseFloatError>() => "a number",
                 _ => return None,
@@ -65,6 +76,27 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
         }
         _ => None,
     }
+}
+
+fn is_too_large(error: &ParseIntError) -> bool {
+    *error.kind() == IntErrorKind::PosOverflow
+}
+
+/// Explains a word that follows the value of an option, and was probably meant as another one.
+fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<String> {
+    let [name, value, _] = args.windows(3).find(|words| words[2] == word)? else { return None };
+    let name = name.to_str()?.strip_prefix("--")?;
+    let option = command.get_arguments().find(|option| option.get_long() == Some(name))?;
+    if !option.get_action().takes_values() {
+        return None;
+    }
+
+    let value = value.to_str()?.trim_end_matches(',');
+    let is_list = option.get_value_names().unwrap_or_default().iter().any(|name| name.contains(','));
+    Some(match is_list {
+        true => format!("unexpected argument '{word}'; a list has commas and no spaces: --{name} {value},{word}"),
+        false => format!("unexpected argument '{word}'; --{name} takes one value, which needs quotes if it has spaces"),
+    })
 }
 
 fn of_command(word: &str) -> Option<String> {

@@ -16,7 +16,7 @@ use super::runner::check_outcome::CheckOutcome;
 use super::runner::disturbance::Disturbance;
 
 /// The name of the check.
-const CHECK: &str = "clients";
+const CHECK: &str = grudge_testbed::finding::CheckId::CLIENTS;
 /// The topic of a warning.
 const IGNORED_OPTION: &str = "option without effect";
 /// The number of characters to which a quoted line of a log is shortened.

@@ -180,6 +180,9 @@ pub fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
 
     let mut clauses = Vec::new();
     for span in spans {
+        // Backticks do not nest.
+        let drawn = span.drawn.replace('`', "");
+
         let clause = match span.state(tense) {
             Some(state) => {
                 let alike = spans.iter().filter(|other| other.state(tense) == Some(state));
@@ -193,10 +196,10 @@ pub fn describe(spans: &[&FaultSpan], tense: Tense) -> String {
             None if span.is_momentary() => {
                 let targets = span.targets();
                 let place = if targets.is_empty() { String::new() } else { format!(" at {}", listed(&targets)) };
-                format!("`{}` {} done{place}", span.drawn, verb(1))
+                format!("`{drawn}` {} done{place}", verb(1))
             }
-            None if span.targets().is_empty() => format!("`{}` {} in force", span.drawn, verb(1)),
-            None => format!("`{}` {} in force at {}", span.drawn, verb(1), listed(&span.targets())),
+            None if span.targets().is_empty() => format!("`{drawn}` {} in force", verb(1)),
+            None => format!("`{drawn}` {} in force at {}", verb(1), listed(&span.targets())),
         };
 
         if !clauses.contains(&clause) {

@@ -32,9 +32,18 @@ impl Account {
 
         let names = ServiceNames::of(results);
         let plain = |markdown: &str| without_markup(markdown, &names);
+
+        // The words of a user's own check may have a value that only looks like the name of a node.
+        let observed = observation::of(&run, &story);
+        let observed = if run.promise.is_built_in {
+            plain(&observed)
+        } else {
+            without_markup(&observed, &ServiceNames::default())
+        };
+
         Some(Account {
             expected: run.promise.is_built_in.then(|| plain(&run.promise.sentence)),
-            observed: plain(&observation::of(&run, &story)),
+            observed,
             steps: story.steps().map(|step| plain(&step)).collect(),
             notes: plain(&story.notes()),
         })

@@ -20,7 +20,8 @@ pub(super) struct OperationWords<'w> {
     pub mask: &'w SecretMask,
     /// True if the check has found a read that misses a write.
     pub misses_write: bool,
-    /// True to give versions, and more of long values.
+    pub tells_versions: bool,
+    /// True to give more of long values.
     pub is_thorough: bool,
 }
 
@@ -77,7 +78,7 @@ impl OperationWords<'_> {
         let at = format!("at {:.3} s", seconds(end.time));
         let node = end.node.as_deref().or(call.first.node.as_deref()).map_or_else(|| "It".to_owned(), prose);
         let error = end.error.as_ref().map(|error| format!(" with {}", self.text(error))).unwrap_or_default();
-        let version = end.version.filter(|_| self.is_thorough);
+        let version = end.version.filter(|_| self.tells_versions);
         let version = version.map(|version| format!(", with version {version}")).unwrap_or_default();
 
         match end.kind {

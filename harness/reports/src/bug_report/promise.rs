@@ -34,7 +34,11 @@ const fn entry(checks: &'static [&'static str], breach: &'static str, sentence: 
 const ENTRIES: &[Entry] = &[
     entry(&["processes"], "a node crashes", "A node keeps running, and starts again after a fault."),
     entry(&["logs"], "fatal log line", "No node logs a panic or another fatal error."),
-    entry(&["liveness"], "no recovery", "Once all faults have ended, every node serves requests again."),
+    entry(
+        &["liveness"],
+        "no recovery",
+        "Once all faults have ended, every node serves requests again, and pending work gets done.",
+    ),
     entry(
         &["replicas"],
         "replicas disagree",
@@ -201,6 +205,17 @@ const OF_ANOMALIES: &[Entry] = &[
     entry(&["too many messages"], "too many messages", "Nodes send no more messages than the test allows."),
     entry(&["too slow"], "messages spread too slowly", "Messages reach all nodes as soon as the test demands."),
     entry(
+        &["own invariant", "invariant", "property", "stray message", "unfinished work"],
+        "a node breaks a rule of its protocol",
+        "Every node keeps the rules that its protocol states for itself.",
+    ),
+    entry(
+        &["panic", "panic in recovery", "unreadable log"],
+        "a node fails",
+        "A node keeps running, and starts again from its files after a fault.",
+    ),
+    entry(&["repeated lease"], "a lease is granted twice", "No two leases have the same number."),
+    entry(
         &["forgotten state"],
         "a node has forgotten its state",
         "After a restart, a node still knows the terms, votes and entries that it had saved.",
@@ -220,7 +235,7 @@ impl Promise {
 
         let begins_with =
             |name: &&str| check.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
-        let anomaly = record.anomaly.as_deref().filter(|_| ["messages", "replicas"].contains(&check));
+        let anomaly = record.anomaly.as_deref().filter(|_| ["messages", "replicas", "lease"].contains(&check));
         let of_anomaly = OF_ANOMALIES.iter().find(|entry| anomaly.is_some_and(|name| entry.checks.contains(&name)));
 
         match of_anomaly.or_else(|| ENTRIES.iter().find(|entry| entry.checks.iter().any(begins_with))) {

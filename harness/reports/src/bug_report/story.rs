@@ -18,6 +18,7 @@ use super::FailedRun;
 use super::faults::ToldFault;
 use super::markdown::{fenced, prose};
 use super::operation::OperationWords;
+use crate::FaultSpan;
 use crate::calls::{self, Transcripts, WitnessCall};
 use crate::plot::seconds;
 use crate::suspects::ShownFaults;
@@ -35,7 +36,7 @@ pub struct Detail {
     operations: usize,
     /// The most changes of leader, counted from the end.
     leaders: usize,
-    /// Set to also give requests and answers, versions, the triggers of faults, and the meanings of their names.
+    /// Set to also give requests and answers, the triggers of faults, and the meanings of their names.
     is_thorough: bool,
 }
 
@@ -89,7 +90,16 @@ impl Story {
     fn add_faults(&mut self, run: &FailedRun<'_>) {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
         let system = run.system.as_ref().map(|system| system.publication().portable());
-        let suspects = ShownFaults::of(run.suspects.clone(), self.detail.faults);
+
+        // Where room is short, the faults that had ended before the counterexample go first.
+        let mut suspects = run.suspects.clone();
+        let has_ended_before = |span: &FaultSpan| span.end.is_some_and(|end| end < *run.period.start());
+        while suspects.len() > self.detail.faults
+            && let Some(at) = suspects.iter().position(|span| !self.detail.is_thorough && has_ended_before(span))
+        {
+            suspects.remove(at);
+        }
+        let suspects = ShownFaults::of(suspects, self.detail.faults);
 
         for &span in &suspects.shown {
             let fault = ToldFault { span, recorded: span.number.checked_sub(1).and_then(|at| schedule.faults.get(at)) };
@@ -139,8 +149,18 @@ impl Story {
         }
 
         let transcripts = Transcripts::read(run.folder, if self.detail.is_thorough { &told } else { &[] });
-        let misses_write = Finding::of(run.record).read_anomaly().is_some_and(ReadAnomaly::misses_write);
-        let words = OperationWords { calls: &all, mask: &run.mask, misses_write, is_thorough: self.detail.is_thorough };
+        let read_anomaly = Finding::of(run.record).read_anomaly();
+        let misses_write = read_anomaly.is_some_and(ReadAnomaly::misses_write);
+
+        // A wrong read is shown by its value, and versions would only distract.
+        let tells_versions = self.detail.is_thorough || read_anomaly.is_none();
+        let words = OperationWords {
+            calls: &all,
+            mask: &run.mask,
+            misses_write,
+            tells_versions,
+            is_thorough: self.detail.is_thorough,
+        };
         for call in &told {
             let transcript = transcripts.of(call).map(|text| format!("\n{}", fenced("text", &run.public(text))));
             self.steps.push(Step {

@@ -1,4 +1,4 @@
-//! The section with the time between the acknowledgement of a lost write and the fault that may have taken it.
+//! The section with the time between the acknowledgement of a lost write and the faults that may have taken it.
 
 use std::ops::RangeInclusive;
 
@@ -8,24 +8,27 @@ use grudge_testbed::console::text::plain;
 use grudge_testbed::store::lanes::LaneKind;
 use maud::{Markup, html};
 
-use super::prelude::{Happening, happenings_table, of_lane};
+use super::prelude::{Happening, happenings_table, of_lane, other_faults};
 use super::system_calls::{self, ListedCall};
 use super::text::sentence;
 use super::view::RunView;
 use crate::LostWrite;
 use crate::calls::brief;
 use crate::plot::seconds;
+use crate::suspects::ShownFaults;
 
 /// The most system calls of one kind on each side of the acknowledgement.
 const MAX_CALLS: usize = 3;
 /// The most log lines and changes of roles.
 const MAX_LANE_EVENTS: usize = 8;
+/// The most faults that have a row each.
+const MAX_FAULTS: usize = 12;
 /// The most characters of the operation.
 const MAX_CHARS: usize = 200;
 
 pub(super) fn section(run: &RunView<'_>) -> Markup {
     let Some(lost) = run.results.lost_write() else { return Markup::default() };
-    let period = seconds(lost.call.time)..=lost.end();
+    let period = seconds(lost.call.time)..=lost.deadline();
 
     let calls = calls(run, &lost, &period);
     let has_calls = !calls.is_empty();
@@ -34,7 +37,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let lane_events = lane_events.filter(|event| period.contains(&seconds(event.time))).take(MAX_LANE_EVENTS);
 
     let mut happenings = of_clients(&lost);
-    happenings.extend(faults(run, &period));
+    happenings.extend(faults(&lost));
     happenings.extend(calls);
     happenings.extend(lane_events.map(|event| of_lane(run, event)));
     happenings.shared_sort_by(|one, other| one.second.total_cmp(&other.second));
@@ -71,14 +74,15 @@ fn of_clients(LostWrite { call, acknowledgement, read, .. }: &LostWrite<'_>) -> 
     .into()
 }
 
-fn faults(run: &RunView<'_>, period: &RangeInclusive<f64>) -> Vec<Happening> {
-    let spans = run.results.faults.iter().filter(|span| span.overlaps(*period.start(), *period.end()));
-    let rows = spans.take(MAX_LANE_EVENTS).map(|span| Happening {
+fn faults(lost: &LostWrite<'_>) -> Vec<Happening> {
+    let faults = ShownFaults::of(lost.faults.clone(), MAX_FAULTS);
+
+    let rows = faults.shown.iter().map(|span| Happening {
         second: span.start,
         node: span.targets().join(" "),
         what: html! { b { "Fault: " } (sentence(&span.in_words())) " (" (span.drawn) ")." },
     });
-    rows.collect()
+    rows.chain(other_faults(&faults)).collect()
 }
 
 /// Returns the calls of the acknowledging node just before and after its answer.

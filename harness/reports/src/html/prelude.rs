@@ -92,14 +92,7 @@ fn faults(run: &RunView<'_>, witness: &Witness, moment: Option<f64>) -> Vec<Happ
     suspects.retain(|span| span.start <= until || span.unproven);
     let faults = ShownFaults::of(suspects, MAX_FAULTS);
 
-    let others = faults.others_period().zip(faults.others_in_words());
-    let others = others.map(|(period, words)| Happening {
-        second: *period.start(),
-        node: String::new(),
-        what: html! { b { (words) "." } },
-    });
-
-    let mut happenings = Vec::from_iter(others);
+    let mut happenings = Vec::from_iter(other_faults(&faults));
     for span in faults.shown {
         let node = span.targets().join(" ");
         let words = span.in_words();
@@ -117,6 +110,12 @@ fn faults(run: &RunView<'_>, witness: &Witness, moment: Option<f64>) -> Vec<Happ
         happenings.extend(end.map(|second| Happening { second, node, what: ends }));
     }
     happenings
+}
+
+/// Returns the one row for all faults that have none of their own.
+pub(super) fn other_faults(faults: &ShownFaults<'_>) -> Option<Happening> {
+    let (period, words) = faults.others_period().zip(faults.others_in_words())?;
+    Some(Happening { second: *period.start(), node: String::new(), what: html! { b { (words) "." } } })
 }
 
 pub(super) fn of_lane(run: &RunView<'_>, event: &LaneEvent) -> Happening {

@@ -29,6 +29,12 @@ const RECEIPT_WIDTH: usize = 100;
 /// Renders the summary of a run.
 #[must_use]
 pub fn summary(results: &Results, folder: Option<&Path>) -> String {
+    details(results, folder) + &verdict_line(&results.verdict)
+}
+
+/// Renders that summary without its last line.
+#[must_use]
+pub fn details(results: &Results, folder: Option<&Path>) -> String {
     let mut text = heading(results);
     text += &tables(&results.operations, &results.faults);
     text.extend(results.disturbance().iter().map(|line| format!("\n{line}\n")));
@@ -43,7 +49,7 @@ pub fn summary(results: &Results, folder: Option<&Path>) -> String {
         let command = format!("{} report {} --markdown", program::name(), quoted(&store::relative(folder)));
         let _ = writeln!(text, "{}", escaped(&width::command("to file a bug", &command)));
     }
-    width::fitted(&text) + &verdict_line(&results.verdict)
+    width::fitted(&text)
 }
 
 /// Quotes the system for the most frequent error of a run without a verdict, if most of its operations had an error.

@@ -8,7 +8,7 @@ mod screen;
 use std::io::{self, Write as _};
 use std::sync::Mutex;
 
-pub use full::{events, indented_table, judgements, summary, table, tables, witness};
+pub use full::{details, events, indented_table, judgements, summary, table, tables, witness};
 use grudge_checkers::verdict::Verdict;
 use grudge_linux::mutex;
 use grudge_testbed::console::names::value_name;

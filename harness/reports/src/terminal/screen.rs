@@ -72,7 +72,7 @@ fn activity(results: &Results) -> String {
     };
 
     if in_force < results.faults.len() {
-        let _ = write!(text, "; {} not injected or not proven", results.faults.len() - in_force);
+        let _ = write!(text, "; {} more could not be injected or proven", results.faults.len() - in_force);
     }
     if let Some(changes) = results.leader_changes.filter(|changes| *changes > 0) {
         let _ = write!(text, "; {}", counted(changes, "leader change"));
@@ -86,8 +86,12 @@ fn findings(results: &Results, folder: &Path, detail: Detail) -> String {
         return violation(results, record, &account) + &circumstances(results, record, folder) + "\n";
     }
 
+    // A client that has failed is the reason why the other checks had nothing to go by.
+    let told = results.judgements.iter().filter(|record| is_told(results, record));
+    let (of_clients, others): (Vec<_>, Vec<_>) = told.partition(|record| record.checker == CheckId::CLIENTS);
+
     let mut text = String::new();
-    for record in results.judgements.iter().filter(|record| is_told(results, record)) {
+    for record in of_clients.into_iter().chain(others) {
         let _ = writeln!(text, "{}", result_of(record));
         for line in record.verdict.reason().into_iter().chain(plain_notes(record)) {
             let _ = writeln!(text, "  {}", escaped(line));
@@ -188,7 +192,10 @@ fn remarks(results: &Results) -> String {
 
     for Warning { topic, sentence, .. } in Warning::all(&results.judgements) {
         let warning = format!("warning: {topic}: {sentence}");
-        lines.push(if is_invalid { shortened(&warning, MAX_REMARK_CHARS) } else { warning });
+
+        // Beside a violation, the advice that follows the first clause can wait.
+        let first_clause = warning.split("; ").next().unwrap_or_default();
+        lines.push(if is_invalid { shortened(first_clause, MAX_REMARK_CHARS) } else { warning });
     }
     if !is_invalid {
         lines.extend(results.left_out());

@@ -1,6 +1,7 @@
 //! Fits text to the width of the terminal. Text that goes only to files or pipes keeps its long lines, for `grep`.
 
 use std::io;
+use std::path::Path;
 
 use terminal_size::{Width, terminal_size_of};
 use textwrap::core::display_width;
@@ -41,7 +42,7 @@ fn wrapped_line(line: &str, columns: usize) -> String {
     let hanging = " ".repeat(hanging_indentation(line).min(columns / 2));
 
     // A path stays whole, so that it can be copied.
-    let is_long_path = |word: &str| word.contains('/') && hanging.len() + display_width(word) > columns;
+    let is_long_path = |word: &str| hanging.len() + display_width(word) > columns && Path::new(word).exists();
     let options = Options::new(columns)
         .subsequent_indent(&hanging)
         .word_splitter(WordSplitter::NoHyphenation)
@@ -109,8 +110,8 @@ mod tests {
 
     #[test]
     fn a_long_value_is_broken_and_a_long_path_is_not() {
-        assert_eq!(wrapped("[1,2,3,4,5,6]", 10), "[1,2,3,4,5\n  ,6]");
-        assert_eq!(wrapped("report: store/a/b/report.html", 10), "report:\n  store/a/b/report.html");
+        assert_eq!(wrapped("[1/2,3,4,5,6]", 10), "[1/2,3,4\n  ,5,6]");
+        assert_eq!(wrapped("report: /proc/self/status", 10), "report:\n  /proc/self/status");
     }
 
     #[test]

@@ -355,8 +355,8 @@ impl FromStr for FaultSet {
     fn from_str(text: &str) -> Result<FaultSet, String> {
         let (sets, named): (Vec<&str>, Vec<&str>) =
             text.split(',').map(str::trim).partition(|entry| SETS.contains(entry));
-        let named = if text == "none" { Vec::new() } else { named };
-        let named: Vec<FaultSelector> = named.into_iter().map(str::parse).collect::<Result<_, _>>()?;
+        let named = named.into_iter().filter(|entry| *entry != "none");
+        let named: Vec<FaultSelector> = named.map(str::parse).collect::<Result<_, _>>()?;
 
         let set = match sets.as_slice() {
             [] => return Ok(FaultSet::These(named)),

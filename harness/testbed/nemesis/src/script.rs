@@ -114,7 +114,7 @@ pub enum Trigger {
 /// The fields of a trigger in a file, of exactly one kind.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields, expecting = r#"a table such as { at = "1s" }"#)]
 struct Written {
     /// Fires at this time of the run, whatever earlier steps do: `"3s"`.
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]

@@ -35,12 +35,17 @@ impl<'de> Visitor<'de> for NameOrTable {
 
         match table.next_key::<IgnoredAny>()? {
             None => Ok(fault),
-            Some(_) => Err(A::Error::custom("a step has one fault, and `hold` and `when` stand beside `fault`")),
+            Some(_) => Err(A::Error::custom("a step has one fault, and its other keys stand beside `fault`")),
         }
     }
 }
 
 fn named(name: &str) -> Result<Fault, String> {
+    if name.split(',').skip(1).any(|part| FaultKind::named(part.split(':').next().unwrap_or_default().trim()).is_some())
+    {
+        return Err("a step has one fault; give each its own [[script]]".to_owned());
+    }
+
     // Only a script has a trigger, whose node is `here`.
     let at_trigger = name.strip_suffix(":here").and_then(FaultKind::named);
     if let Some(fault) = at_trigger.and_then(|kind| kind.at_trigger(&mut any_parameters())) {

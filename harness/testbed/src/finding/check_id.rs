@@ -35,6 +35,9 @@ impl CheckId {
     ];
 
     /// Returns the check with that name.
+    /// The name of the check that fails if a client program has.
+    pub const CLIENTS: &str = "clients";
+
     pub fn named(name: &str) -> CheckId {
         let own = CheckId::OF_HARNESS.into_iter().find(|check| check.name() == name);
         own.unwrap_or_else(|| CheckId::Other(name.to_owned()))

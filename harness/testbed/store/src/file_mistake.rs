@@ -21,11 +21,16 @@ pub fn of_toml(error: &toml::de::Error, text: &str) -> String {
     let key = before.trim_end().strip_suffix('=').and_then(|line| line.trim_end().rsplit([' ', '\n', '{', ',']).next());
     let mut sentence = reworded(error.message(), key.map(|key| Written { key, value }));
 
-    // It is easy to forget that a table has no end, and to add a key of the whole file below it.
-    let table = before.lines().rfind(|line| line.starts_with('[')).filter(|_| before.ends_with('\n'));
+    // It is easy to forget that a table has no end.
+    let begins_line = before.trim_end_matches([' ', '\t']).ends_with('\n');
+    let table = before.lines().map(str::trim).rfind(|line| line.starts_with('[')).filter(|_| begins_line);
     if let Some(table) = table.filter(|_| error.message().starts_with(UNKNOWN_KEY) && !sentence.ends_with("?)")) {
-        sentence +=
-            &format!("\nthis line belongs to {}; keys of the whole file stand before its first table", table.trim());
+        sentence += &format!("\nthis line belongs to {table}, as all do until the next table");
+    }
+
+    if key.is_none() && error.message().ends_with("expected a sequence") && value.starts_with('[') {
+        let header = value.lines().next().unwrap_or_default().trim();
+        sentence = format!("there can be several of this table, so each begins with [{header}]");
     }
 
     let whole = error.to_string().replacen("TOML parse error at ", "", 1);
@@ -44,7 +49,13 @@ const UNKNOWN_KEY: &str = "unknown field `";
 
 fn reworded(message: &str, written: Option<Written<'_>>) -> String {
     if let Some((key, known)) = message.strip_prefix(UNKNOWN_KEY).and_then(|rest| rest.split_once("`, ")) {
-        return format!("unknown key `{key}`{}", alternatives(key, known, "the keys here are"));
+        // A suite keeps the options of its tests apart from its own keys.
+        let options = if known.contains("`set`") {
+            "options of tests stand in `set`, as in set = { nodes = 3 }, and "
+        } else {
+            ""
+        };
+        return format!("unknown key `{key}`{}", alternatives(key, known, &format!("{options}the keys here are")));
     }
     if let Some((word, known)) = message.strip_prefix("unknown variant `").and_then(|rest| rest.split_once("`, ")) {
         return format!("unknown word `{word}`{}", alternatives(word, known, "the choices are"));
@@ -65,7 +76,9 @@ fn reworded(message: &str, written: Option<Written<'_>>) -> String {
     let is_mismatch = ["invalid type: ", "invalid value: ", "invalid length "].iter().any(|it| message.starts_with(it));
     let expected = match message.rsplit_once(", expected ") {
         Some((_, expected)) if is_mismatch => expected,
-        _ if message.starts_with("wanted string or table") => "a word in quotes, or a table",
+        _ if message.starts_with("wanted string or table") => {
+            r#"a word in quotes such as "one" or "leader", or a table"#
+        }
         // The library for durations explains its grammar.
         _ if message.contains("failed to parse") && message.contains("duration") => "a duration string",
         _ => return message.to_owned(),
@@ -104,7 +117,8 @@ struct Form {
 impl Form {
     fn of(expected: &str, value: &str) -> Form {
         let form = |description: &str, example| Form { description: description.to_owned(), example };
-        let bare = value.trim_matches(['"', '\'']);
+        let bare =
+            ['"', '\''].iter().find_map(|quote| value.strip_prefix(*quote)?.strip_suffix(*quote)).unwrap_or(value);
         let is_number = bare.parse::<u32>().is_ok();
         let is_scalar = !value.starts_with(['[', '{']) && !value.contains('\n');
 
@@ -129,6 +143,11 @@ impl Form {
 
 /// Writes a text as a list of its parts between commas, or else of its words.
 fn as_list(text: &str) -> String {
+    // Only a shell can split these as they are meant.
+    if text.contains(['\'', '"', '|', '&', '>', '$']) {
+        return toml::Value::from(vec!["sh", "-c", text]).to_string();
+    }
+
     let is_enumeration = text.split(',').all(|part| !part.trim().contains(' '));
     let parts = text.split(if is_enumeration { ',' } else { ' ' }).map(str::trim).filter(|part| !part.is_empty());
     toml::Value::from(parts.collect::<Vec<_>>()).to_string()
@@ -162,7 +181,9 @@ mod tests {
         let table = [
             ("client_port = 1", "unknown key `client_port` (did you mean `client-port`?)"),
             ("colour = 1", "unknown key `colour`; the keys here are client-port, command, time, inner, role"),
-            ("[inner]\nnodes = 3", "belongs to [inner]; keys of the whole file stand before its first table"),
+            ("[inner]\nnodes = 3", "belongs to [inner], as all do until the next table"),
+            ("[command]", "each begins with [[command]]"),
+            ("command = \"a 'b c'\"", r#"command = ["sh", "-c", "a 'b c'"]"#),
             ("client-port = '80'", "`client-port` must be a whole number from 0 to 65535, as in: client-port = 80"),
             ("command = 'python3 kv.py'", r#"`command` must be a list, as in: command = ["python3", "kv.py"]"#),
             ("inner = { time = 7 }", r#"`time` must be a duration with its unit, as in: time = "7s""#),

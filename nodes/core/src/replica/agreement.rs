@@ -149,7 +149,8 @@ impl ReplicaInvariants {
         }
 
         ReplicaInvariant::State.broken(format!(
-            "{node} has a state with digest {digest:#x} after {position:#x}, where {} had one with {:#x}",
+            "{node} has a state with digest {digest:#x} after log position {position:#x}, where {} had earlier had one \
+             with {:#x}",
             known.node, known.digest
         ))
     }
@@ -169,7 +170,7 @@ impl ReplicaInvariants {
         if let Some((skipped, by)) = self.applied.range(last + 1..position).next() {
             let first = by.first;
             return ReplicaInvariant::Prefix.broken(format!(
-                "{node} applied {position:#x} directly after {last:#x}, without {skipped:#x}, which {first} \
+                "{node} applied log position {position:#x} directly after {last:#x}, without {skipped:#x}, which {first} \
                  applied"
             ));
         }
@@ -178,7 +179,8 @@ impl ReplicaInvariants {
         if let Some(known) = self.applied.get_mut(&position) {
             if known.digest != digest {
                 return ReplicaInvariant::Agreement.broken(format!(
-                    "{node} applies an entry with digest {digest:#x} at {position:#x}, where {} applied one with {:#x}",
+                    "{node} applies an entry with digest {digest:#x} at log position {position:#x}, where {} \
+                     applied one with {:#x}",
                     known.first, known.digest
                 ));
             }
@@ -192,8 +194,8 @@ impl ReplicaInvariants {
             && by.after < position
         {
             return ReplicaInvariant::Prefix.broken(format!(
-                "{node} applied {position:#x}, although {next:#x} had been applied directly after {:#x} (first by \
-                 {})",
+                "{node} applied log position {position:#x}, although {next:#x} had been applied directly after {:#x} \
+                 (first by {})",
                 by.after, by.first
             ));
         }

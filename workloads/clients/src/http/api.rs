@@ -58,7 +58,7 @@ impl ReadGuarantee {
 /// A request with placeholders, and the rules that classify its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, expecting = r#"a table such as { request = "GET /{key}" }"#)]
 pub struct Call {
     /// The method and path. The values of placeholders are percent-encoded.
     ///

@@ -30,6 +30,7 @@ const SLOW_SIMULATION: f64 = 2.0;
 const MIN_SECONDS_FOR_ADVICE: f64 = 120.0;
 
 impl SearchReport {
+    /// Renders all but the last line, which has the verdict.
     pub fn summary(&self) -> String {
         let mut lines = vec![self.header()];
         lines.extend(self.notes.iter().cloned());
@@ -45,8 +46,7 @@ impl SearchReport {
 
         lines.push(String::new());
         lines.push(format!("page: {}/report.html", self.folder));
-        lines.push(format!("report: {}/{SEARCH_RESULTS}", self.folder));
-        lines.push(verdict_line(self.defects.len(), self.doubt));
+        lines.push(format!("report: {}/{SEARCH_RESULTS}\n", self.folder));
         lines.join("\n")
     }
 
@@ -235,15 +235,6 @@ impl SearchReport {
         }
         lines.push(format!("  report: {}/report.html", small.run));
         lines
-    }
-}
-
-/// Returns the last line of the summary of a search.
-pub(super) fn verdict_line(defects: usize, doubt: Option<&str>) -> String {
-    match (defects, doubt) {
-        (0, None) => "verdict: no defect found\n".to_owned(),
-        (0, Some(doubt)) => format!("verdict: unknown: {doubt}\n"),
-        (count, _) => format!("verdict: invalid: {}\n", counted(count, "defect")),
     }
 }
 

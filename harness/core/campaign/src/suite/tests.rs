@@ -148,7 +148,7 @@ fn errors_name_their_line() {
         ("budget = 'soon'", "line 1"),
         ("budget = '0s'", "`budget` must be more than 0"),
         ("seeds = true", "a list such as"),
-        ("when-missing = 'cry'", "`fail` or `skip`"),
+        ("when-missing = 'cry'", "the choices are fail, skip"),
         ("seeds = 1", "the suite has no tests"),
         (&format!("{zab}node = 3"), "line 4"),
         (&format!("{zab}set = {{ nodes = 0 }}"), "line 1: zab-lock: the number of nodes must be 1 to 64"),

@@ -78,11 +78,17 @@ pub(super) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
     let left = wanted - checked.len();
 
     // Results are printed even if another file cannot be read.
+    let is_toml = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "toml");
     let mut judged = Vec::new();
     let mut failures = Vec::new();
     for result in checked {
         match result {
             Ok(checked) => judged.push(checked),
+            Err(Failure::BadArguments(why)) if args.files.iter().any(is_toml) => {
+                failures.push(Failure::BadArguments(format!(
+                    "{why}\na TOML file is no history; give a mapping with --mapping"
+                )));
+            }
             Err(failure) => failures.push(failure),
         }
     }

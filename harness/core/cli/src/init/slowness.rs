@@ -31,6 +31,8 @@ pub(super) enum Slowness {
     Backlog,
     /// It refuses calls for a while, as one with a limit on their rate does, and a trial waits less than a test.
     Refusals,
+    /// The last phase of a plan takes longer than a trial waits, as one that begins with a sleep does.
+    LastPhase,
 }
 
 impl Slowness {
@@ -68,7 +70,12 @@ impl Slowness {
         let is_late = |event: &Event| event.kind == Kind::Fail && Duration::from_nanos(event.time) > expected_end;
 
         let has_waited = has_not_recovered || history.events.iter().any(is_late);
-        Ok(has_waited.then_some(Slowness::Backlog))
+        if has_waited {
+            return Ok(Some(Slowness::Backlog));
+        }
+
+        // A last phase that is cut off leaves the checks without its operations.
+        Ok(matches!(results.verdict, Verdict::Unknown { .. }).then_some(Slowness::LastPhase))
     }
 
     /// Changes a trial so that it allows for this. `usual` is the test that `grudge test` would run.
@@ -82,7 +89,7 @@ impl Slowness {
                 TestSpec { timeout: LONG_TIMEOUT, concurrency: nodes, time, recovery, require, ..trial }
             }
             Slowness::Backlog => TestSpec { rate: Some(LOW_RATE), recovery: usual.recovery, ..trial },
-            Slowness::Refusals => TestSpec { recovery: usual.recovery, ..trial },
+            Slowness::Refusals | Slowness::LastPhase => TestSpec { recovery: usual.recovery, ..trial },
         }
     }
 
@@ -93,6 +100,7 @@ impl Slowness {
                 "Its calls can take longer than the usual timeout, and even longer if there are several at once."
             }
             Slowness::Backlog => "At the usual rate, it leaves a backlog for the last phase to wait for.",
+            Slowness::LastPhase => "Its last phase takes some seconds.",
             Slowness::Refusals => {
                 "It has refused calls for some seconds. If it limits their rate, a lower --rate avoids that."
             }
@@ -107,7 +115,7 @@ impl Slowness {
                 format!("--timeout {LONG_TIMEOUT:#} --concurrency {nodes} --time {LONG_TEST:#}")
             }
             Slowness::Backlog => format!("--rate {LOW_RATE}"),
-            Slowness::Refusals => String::new(),
+            Slowness::Refusals | Slowness::LastPhase => String::new(),
         }
     }
 }

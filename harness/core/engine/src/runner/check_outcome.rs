@@ -3,6 +3,7 @@
 use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::Event;
 use grudge_checkers::verdict::Witness;
+use grudge_testbed::console::names::counted;
 use grudge_testbed::finding::{CheckId, NO_RECOVERY};
 use grudge_workloads::check::{CheckRecord, Doubt, FailureClass};
 
@@ -33,7 +34,7 @@ pub enum CheckOutcome {
 impl CheckOutcome {
     /// Reports the first of several violations, with the number of the others.
     pub fn first_violation(anomaly: &str, reason: String, others: usize) -> CheckOutcome {
-        let reason = if others == 0 { reason } else { format!("{reason} ({others} more)") };
+        let reason = if others == 0 { reason } else { format!("{reason} (and {})", counted(others, "more violation")) };
         CheckOutcome::Violation { anomaly: anomaly.to_owned(), reason }
     }
 

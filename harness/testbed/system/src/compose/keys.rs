@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use grudge_store::bundled::{did_you_mean, similar};
+
 use super::tree::Node;
 use crate::secrets::Secrets;
 
@@ -67,7 +69,10 @@ impl Notes {
 
             return Err(node.error(match REFUSED.iter().find(|(keys, _)| lists_it(keys)) {
                 Some((_, why)) => format!("`{key}` cannot be honoured: {why}. {}", advice(key)),
-                None => format!("unknown key `{key}`"),
+                None => format!(
+                    "unknown key `{key}`{}",
+                    did_you_mean(&similar(key, rest.absent_keys.iter().map(String::as_str)))
+                ),
             }));
         }
         Ok(())

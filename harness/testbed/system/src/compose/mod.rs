@@ -42,18 +42,21 @@ const USUAL_PATIENCE: &str = "1m";
 
 /// The files that `docker compose` looks for unless it is given one, in its order.
 const USUAL_FILES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+/// The same for the file of overrides.
+const OVERRIDE_FILES: [&str; 4] =
+    ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
 /// Returns the Compose file that lies in a folder under one of the usual names.
 pub fn usual_file(folder: &Path) -> Option<PathBuf> {
     USUAL_FILES.into_iter().map(|name| folder.join(name)).find(|file| file.is_file())
 }
 
-/// Returns the file that `docker compose` merges into one with a usual name: `compose.override.yaml` for `compose.yaml`.
+/// Returns the file that `docker compose` merges into one with a usual name.
 fn override_file(file: &Path) -> Option<PathBuf> {
     if !USUAL_FILES.iter().any(|name| file.ends_with(name)) {
         return None;
     }
-    ["override.yml", "override.yaml"].into_iter().map(|end| file.with_extension(end)).find(|file| file.is_file())
+    OVERRIDE_FILES.into_iter().map(|name| file.with_file_name(name)).find(|file| file.is_file())
 }
 
 /// Returns true if a path has the extension of YAML.
@@ -68,15 +71,28 @@ fn file_beside(file: &Path) -> PathBuf {
 
 /// Translates the text of a Compose file.
 pub(super) fn system(file: &Path, text: &str) -> Result<System, String> {
-    let Some(overrides) = override_file(file) else { return translated(file, Project::read(file, text, None)?) };
+    let plain = Project::read(file, text, None).and_then(|project| translated(file, project));
+    let Some(overrides) = override_file(file) else { return plain };
+
+    let merged = Project::read(file, text, Some(&overrides)).and_then(|project| translated(file, project));
+    let Ok(mut plain) = plain else { return merged };
 
     // Such a file is meant for the machine of a developer, and may well ask for what a test cannot give.
-    let with_overrides = Project::read(file, text, Some(&overrides)).and_then(|project| translated(file, project));
-    with_overrides.or_else(|why| {
-        let mut system = translated(file, Project::read(file, text, None)?)?;
-        system.warnings.push(format!("{} is not read: {why}", overrides.file_name().unwrap_or_default().display()));
-        Ok(system)
-    })
+    let why = match merged {
+        Ok(merged) => match newly_built(&merged, &plain) {
+            Some(service) => format!("it has the image of `{service}` built, and Grudge builds none"),
+            None => return Ok(merged),
+        },
+        Err(why) => why,
+    };
+    plain.warnings.push(format!("{} is not read: {why}", overrides.file_name().unwrap_or_default().display()));
+    Ok(plain)
+}
+
+/// Returns a service whose image has to be built only because of a file of overrides.
+fn newly_built<'s>(merged: &'s System, plain: &System) -> Option<&'s str> {
+    let had_it = |role: &NodeRole| plain.roles.iter().any(|old| old.name == role.name && old.image == role.image);
+    merged.roles.iter().find(|role| role.build.is_some() && !had_it(role))?.name.as_deref()
 }
 
 fn translated(file: &Path, mut project: Project) -> Result<System, String> {

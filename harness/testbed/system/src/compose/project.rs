@@ -62,6 +62,12 @@ impl Project {
         }
         apply_resets(&mut root);
 
+        // Compose looks for a file of overrides only beside one with a usual name.
+        let unread = ["override.yaml", "override.yml"].map(|end| file.with_extension(end));
+        for unread in unread.iter().filter(|unread| unread.exists() && super::override_file(file).is_none()) {
+            reader.notes.sentences.push(format!("{} is not read", unread.file_name().unwrap_or_default().display()));
+        }
+
         if root.source.variables.contains_key("COMPOSE_FILE") {
             let sentence =
                 "COMPOSE_FILE is not followed; to combine files, list them under `include` in the one you name";

@@ -32,7 +32,8 @@ pub fn missing_files(file: &Path, protocol: Option<&str>, port: Option<u16>) -> 
 
     // The ports and the images of an application often stand in its file of overrides.
     let with_overrides = missing_in(Project::read(file, &text, overrides.as_deref()), file, protocol, port);
-    let files = with_overrides.or_else(|_| missing_in(Project::read(file, &text, None), file, protocol, port));
+    let files =
+        with_overrides.or_else(|why| missing_in(Project::read(file, &text, None), file, protocol, port).or(Err(why)));
     files.map_err(|why| if why.contains(&*file.to_string_lossy()) { why } else { format!("{}: {why}", file.display()) })
 }
 

@@ -195,3 +195,20 @@ fn mounts_are_shared_if_their_parts_of_a_volume_overlap() -> Result<(), String> 
     assert!(names("a", "b")?.is_empty());
     Ok(())
 }
+
+#[test]
+fn a_mistake_in_a_file_of_overrides_that_is_needed_is_named_with_its_remedy() {
+    let overrides = "services: { web: { image: a, enviroment: [A=1] } }";
+    let error = read("web: { expose: [80] }", &[("compose.override.yaml", overrides)]).expect_err("it has a mistake");
+    assert!(
+        error.ends_with("override.yaml, line 1: unknown key `enviroment` (did you mean `environment`?)"),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_file_of_overrides_that_adds_a_build_is_left_out() -> Result<(), String> {
+    let system = read("web: { image: a }", &[("compose.override.yaml", "services: { tool: { build: . } }")])?;
+    assert_eq!(system.roles.len(), 1);
+    Ok(())
+}

@@ -23,6 +23,8 @@ pub(super) struct Node {
     pub source: Rc<Source>,
     pub line: usize,
     pub merging: Merging,
+    /// The keys that it was asked for in vain, one of which an unknown key may have been meant to be.
+    pub absent_keys: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -51,7 +53,13 @@ impl Node {
 
     /// Returns other content with the same place.
     pub(super) fn with(&self, content: Content) -> Node {
-        Node { content, source: Rc::clone(&self.source), line: self.line, merging: Merging::Usual }
+        Node {
+            content,
+            source: Rc::clone(&self.source),
+            line: self.line,
+            merging: Merging::Usual,
+            absent_keys: Vec::new(),
+        }
     }
 
     pub(super) fn with_scalar(&self, value: impl Into<Value>) -> Node {
@@ -77,9 +85,11 @@ impl Node {
         }
     }
 
-    pub(super) fn number<T: FromStr<Err: Display>>(&self) -> Result<T, String> {
+    pub(super) fn number<T: FromStr>(&self) -> Result<T, String> {
         let text = self.text()?;
-        text.parse().map_err(|error| self.error(format!("`{text}` is no fitting number: {error}")))
+        text.parse().map_err(|_| {
+            self.error(format!("`{text}` is no fitting number: write one whole number, such as 3 or 8000"))
+        })
     }
 
     /// Returns the absolute path on this machine that it names.
@@ -137,7 +147,10 @@ impl Node {
         let position = self.entries()?.iter().position(|(other, _)| other == key);
         match (&mut self.content, position) {
             (Content::Map(entries), Some(position)) => Ok(Some(entries.remove(position).1).filter(|it| !it.is_null())),
-            _ => Ok(None),
+            _ => {
+                self.absent_keys.push(key.to_owned());
+                Ok(None)
+            }
         }
     }
 

@@ -15,7 +15,13 @@ const MAX_BYTES: usize = 32 << 20;
 
 /// Parses all documents of a text.
 pub(super) fn documents(text: &str, source: Rc<Source>) -> Result<Vec<Node>, String> {
-    let place = Node { content: Content::Scalar(Value::Null), source, line: 1, merging: Merging::Usual };
+    let place = Node {
+        content: Content::Scalar(Value::Null),
+        source,
+        line: 1,
+        merging: Merging::Usual,
+        absent_keys: Vec::new(),
+    };
     let parser = Parser::new_from_str(text.trim_start_matches('\u{feff}'));
     let mut builder = Builder { parser, place, anchors: BTreeMap::new(), bytes: 0 };
 

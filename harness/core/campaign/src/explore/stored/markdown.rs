@@ -1,7 +1,7 @@
 //! The summary of a search for the page of a CI job.
 
 use grudge_reports::bug_report::markdown::{code, fenced, prose};
-use grudge_testbed::console::names::counted;
+use grudge_testbed::console::names::{capitalized, counted};
 use grudge_testbed::console::text::plain;
 use grudge_testbed::store;
 
@@ -11,10 +11,8 @@ use super::{NextCommand, StoredSearch};
 impl StoredSearch {
     /// Renders its defects and its gaps as Markdown.
     pub fn markdown(&self) -> String {
-        let mut blocks = vec![
-            format!("## Search of {}: {}", code(self.system()), self.verdict()),
-            format!("{} It has run {}.", prose(&self.headline()), self.circumstances()),
-        ];
+        let mut blocks =
+            vec![format!("## Search of {}: {}", code(self.system()), self.verdict()), prose(&self.headline())];
 
         for defect in self.defects() {
             let record = defect.record;
@@ -28,7 +26,7 @@ impl StoredSearch {
         }
 
         let gaps = self.record.outlook.gaps().into_iter().map(|(title, all)| format!("{title}: {}", names(all)));
-        blocks.push(format!("### What was tried\n\n{}.", self.effort()));
+        blocks.push(format!("### What was tried\n\n{}. It had {}.", capitalized(&self.circumstances()), self.effort()));
         blocks.push(list(self.record.notes.iter().cloned().chain(gaps).collect()));
         blocks.push(format!("The page of this search is {}.", code(&store::relative(&self.page_file()))));
 

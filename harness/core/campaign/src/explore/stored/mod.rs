@@ -22,6 +22,7 @@ use serde::Deserialize;
 use super::coverage::{Coverage, Outlook};
 use super::summary;
 use super::tour::PointReport;
+use crate::suite::shard::Shard;
 
 /// A search that has ended.
 pub struct StoredSearch {
@@ -40,6 +41,7 @@ struct SearchRecord {
     started: Timestamp,
     seed: u64,
     seconds: f64,
+    shard: Option<Shard>,
     folder: PathBuf,
     doubt: Option<String>,
     #[serde(default)]
@@ -159,9 +161,10 @@ impl StoredSearch {
 
     /// Says where and for how long it has run.
     fn circumstances(&self) -> String {
-        let SearchRecord { simulated, seconds, seed, coverage, .. } = &self.record;
+        let SearchRecord { simulated, seconds, seed, coverage, shard, .. } = &self.record;
         let place = if *simulated { "in simulation" } else { "on real processes" };
-        format!("{place}: {} in {seconds:.0} s, seed {seed}", counted(coverage.drawn_runs(), "run"))
+        let shard = shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
+        format!("{place}: {} in {seconds:.0} s, seed {seed}{shard}", counted(coverage.drawn_runs(), "run"))
     }
 
     /// Says how much it has tried.

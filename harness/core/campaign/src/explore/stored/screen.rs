@@ -6,7 +6,7 @@ use grudge_testbed::console::width;
 use grudge_testbed::store;
 use owo_colors::OwoColorize;
 
-use super::super::summary::{self, counts, names};
+use super::super::summary::{counts, names};
 use super::{NextCommand, SearchRecord, ShownDefect, StoredSearch};
 
 /// So many defects are shown with the steps of their small tests and their explanations. The page has all.
@@ -33,7 +33,12 @@ impl StoredSearch {
     }
 
     pub fn verdict_line(&self) -> String {
-        width::fitted(&escaped(&summary::verdict_line(self.record.defects.len(), self.record.doubt.as_deref())))
+        let line = match (self.record.defects.len(), &self.record.doubt) {
+            (0, None) => "verdict: no defect found\n".to_owned(),
+            (0, Some(doubt)) => format!("verdict: unknown: {doubt}\n"),
+            (count, _) => format!("verdict: invalid: {}\n", counted(count, "defect")),
+        };
+        width::fitted(&escaped(&line))
     }
 
     fn details(&self, defect: &ShownDefect<'_>) -> Vec<String> {

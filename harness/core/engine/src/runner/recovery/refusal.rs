@@ -98,7 +98,7 @@ impl<'h> Refusal<'h> {
         // The node that reports a backlog has answered well. It is another that does not work it off.
         if declared_length(error).is_some() {
             return format!(
-                "since {}, the backlog that {f} reports has not been worked off: {error}",
+                "since {}, a backlog has not been worked off: `{f}` still answers {error}",
                 self.beginning(history)
             );
         }
