@@ -59,6 +59,9 @@ def _option(name: str, value: Any) -> list[str]:
     if isinstance(value, range) and value.step == 1:
         return [f"{option}={value.start}..{value.stop}"]
     if isinstance(value, (list, tuple)):
+        if name == "faults" and not value:
+            # Without the option, a test has the usual faults.
+            return [f"{option}=none"]
         return [f"{option}={item}" for item in value]
     return [f"{option}={value}"]
 

@@ -20,13 +20,14 @@ use grudge_reports::{Operations, Results, terminal};
 use grudge_run::programs;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
-use grudge_testbed::console::names::quoted;
+use grudge_testbed::console::names::{capitalized, quoted};
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::fault::BackendKind;
+use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
-use grudge_workloads::check::Doubt;
+use grudge_workloads::check::{CheckRecord, Doubt};
 use grudge_workloads::operation::UNSUPPORTED;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
@@ -299,7 +300,7 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
         never_succeeded.map(|(f, calls)| format!("No `{f}` has succeeded: {}.", calls.frequent_errors(3))).collect();
 
     if !refused.is_empty() {
-        refused.push(results.headline());
+        refused.push(outcome(results));
         refused.extend(errors);
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
@@ -335,8 +336,20 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
     };
     (
         Exit::from(&results.verdict),
-        format!("{served}\nBut the trial is {}. {}{hint}{errors}", results.verdict.name(), results.headline()),
+        format!("{served}\nBut the trial is {}. {}{hint}{errors}", results.verdict.name(), outcome(results)),
     )
+}
+
+/// Returns the headline of a trial. A client that has failed, or a last phase that was cut off, is told instead, since it
+/// is the reason why the other checks had nothing to go by.
+fn outcome(results: &Results) -> String {
+    let is_cause = |record: &&CheckRecord| [CheckId::CLIENTS, CheckId::LAST_PHASE].contains(&record.checker.as_str());
+    let cause = results.judgements.iter().filter(is_cause).find_map(|record| record.verdict.reason());
+
+    match (&results.verdict, cause) {
+        (Verdict::Unknown { .. }, Some(reason)) => format!("{}.", capitalized(reason.trim_end_matches('.'))),
+        _ => results.headline(),
+    }
 }
 
 /// Returns the errors that may show a mistake in the file, the likeliest first. In a valid trial, a definite failure such as that of a

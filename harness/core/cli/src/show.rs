@@ -12,6 +12,7 @@ use grudge_reports::terminal;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::spec::open_system;
 use grudge_testbed::store::bundled::BundledFile;
+use grudge_testbed::store::file_kind::FileKind;
 use grudge_testbed::system::System;
 
 const EXAMPLE: &str = "\
@@ -19,14 +20,6 @@ Examples:
   grudge show etcd > my-system.toml
   grudge show --system compose.yaml
   grudge show system.schema.json > system.schema.json";
-
-/// The JSON schemas of the files that users write. Tests derive them from the types that read those files.
-const SCHEMAS: [(&str, &str); 4] = [
-    ("system.schema.json", include_str!("../schemas/system.schema.json")),
-    ("test.schema.json", include_str!("../schemas/test.schema.json")),
-    ("suite.schema.json", include_str!("../schemas/suite.schema.json")),
-    ("mapping.schema.json", include_str!("../schemas/mapping.schema.json")),
-];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE)]
@@ -57,5 +50,5 @@ pub(super) fn run(args: &ShowArgs) -> Result<Exit, Failure> {
 
 /// Returns the name and the text of each file that can be shown.
 fn files() -> impl Iterator<Item = (&'static str, &'static str)> {
-    BundledFile::all().map(|file| (file.name, file.text)).chain(SCHEMAS)
+    BundledFile::all().map(|file| (file.name, file.text)).chain(FileKind::ALL.map(FileKind::schema_file))
 }

@@ -55,7 +55,7 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
         ErrorKind::InvalidSubcommand if command.is_none() => of_command(context(ContextKind::InvalidSubcommand)?),
         ErrorKind::UnknownArgument => match context(ContextKind::InvalidArg)? {
             word if word.starts_with('-') => of_option(word, command?, grudge),
-            word => of_further_value(word, command?, args),
+            word => of_further_value(word, command?, args).or_else(|| of_program(word, command?)),
         },
         ErrorKind::MissingRequiredArgument => {
             let [_, system] = args.windows(2).find(|pair| pair[0] == "--system")? else { return None };
@@ -72,7 +72,9 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
                 _ => return None,
             };
             let value = context(ContextKind::InvalidValue)?;
-            Some(format!("invalid value '{value}' for '{}': expected {expected}", context(ContextKind::InvalidArg)?))
+            let option = context(ContextKind::InvalidArg)?;
+            let advice = plural_of(option, command).map(|plural| format!("; several are given by --{plural}"));
+            Some(format!("invalid value '{value}' for '{option}': expected {expected}{}", advice.unwrap_or_default()))
         }
         _ => None,
     }
@@ -97,6 +99,18 @@ fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<
         true => format!("unexpected argument '{word}'; a list has commas and no spaces: --{name} {value},{word}"),
         false => format!("unexpected argument '{word}'; --{name} takes one value, which needs quotes if it has spaces"),
     })
+}
+
+/// Explains a word that was probably meant as the beginning of a program's command line.
+fn of_program(word: &str, command: &Command) -> Option<String> {
+    command.get_positionals().find(|argument| argument.is_last_set())?;
+    Some(format!("unexpected argument '{word}'; a command to run follows two hyphens: -- {word} …"))
+}
+
+/// Returns the command's option that is named as the plural of this one, such as `seeds` for `--seed <N>`.
+fn plural_of<'c>(option: &str, command: Option<&'c Command>) -> Option<&'c str> {
+    let name = option.strip_prefix("--")?.split(' ').next()?;
+    options(command?).find(|other| other.strip_suffix('s') == Some(name))
 }
 
 fn of_command(word: &str) -> Option<String> {

@@ -124,9 +124,9 @@ fn failed_assertion(
     let events = first.iter().flat_map(|call| [Some(call.invoke), call.completion]).flatten().cloned().collect();
 
     let reason = format!(
-        "{}\n  Assertions have failed in {}. If the system may give this answer, for example during a fault, let the \
+        "{}.\n  Assertions have failed in {}. If the system may give this answer, for example during a fault, let the \
          client raise `Fail` if the operation has certainly not happened, and `Info` if it may have.",
-        mask.apply(&assertion.reason),
+        mask.apply(&assertion.reason).trim_end_matches('.'),
         counted(failed.count(), "operation")
     );
     let assertion = FailedAssertion { reason, name: assertion.name.as_deref().map(|name| mask.apply(name)) };

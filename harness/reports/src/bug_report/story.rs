@@ -91,9 +91,10 @@ impl Story {
         let schedule = Schedule::read(&run.folder.join("schedule.toml")).unwrap_or_default();
         let system = run.system.as_ref().map(|system| system.publication().portable());
 
-        // Where room is short, the faults that had ended before the counterexample go first.
+        // Where room is short, the faults that had ended before the lost write, or the counterexample, go first.
+        let beginning = run.results.lost_write().map_or(*run.period.start(), |lost| seconds(lost.call.time));
         let mut suspects = run.suspects.clone();
-        let has_ended_before = |span: &FaultSpan| span.end.is_some_and(|end| end < *run.period.start());
+        let has_ended_before = |span: &FaultSpan| span.end.is_some_and(|end| end < beginning);
         while suspects.len() > self.detail.faults
             && let Some(at) = suspects.iter().position(|span| !self.detail.is_thorough && has_ended_before(span))
         {

@@ -102,13 +102,15 @@ fn counterexample(record: &CheckRecord, whole: &Witness, results: &Results) -> M
         Checker::all().find(|checker| matches!(checker, Checker::Linearizable(_)) && checker.title() == record.checker);
 
     let wrong = results.last_event_of(record).map(|event| event.index);
+    let drawing = timeline::with_wrong_answer(&witness, checker, &bands(&whole.events, results), wrong);
+    let has_numbers = drawing.contains(r#"class="point""#);
 
     html! {
         @if !witness.events.is_empty() {
-            (fitted(&timeline::with_wrong_answer(&witness, checker, &bands(&whole.events, results), wrong)))
+            (fitted(&drawing))
             p.quiet {
                 "Events are in their order, not to scale. An arrow means: returned before the other began. "
-                @if checker.is_some() { "Numbers mark a legal order of these operations without the red one. " }
+                @if has_numbers { "Numbers mark a legal order of these operations without the red one. " }
                 @if witness.events.iter().any(|event| event.f == "acquire") { "A blue line is a lock that is held. " }
                 "Point at a bar, or reach it with Tab, for its details."
             }

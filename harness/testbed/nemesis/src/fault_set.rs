@@ -214,7 +214,13 @@ fn parse_kind(name: &str) -> Result<FaultKind, String> {
     FaultKind::named(name).ok_or_else(|| {
         let known: Vec<&str> =
             FaultKind::ALL.iter().map(|kind| kind.name()).chain(own_fault::all().iter().map(|it| it.name)).collect();
-        let meant = bundled::did_you_mean(&bundled::similar(name, known.iter().copied()));
+
+        // A target follows its fault after a colon.
+        let with_colon = name.replacen(['-', '_', '=', ' ', '.', '/'], ":", 1);
+        let meant = match with_colon != name && with_colon.parse::<FaultSelector>().is_ok() {
+            true => bundled::did_you_mean(&[&with_colon]),
+            false => bundled::did_you_mean(&bundled::similar(name, known.iter().copied())),
+        };
         format!("unknown fault `{name}`{meant}; the faults are {}, and `usual`, `all` or `none`", known.join(", "))
     })
 }

@@ -34,10 +34,12 @@ impl CheckId {
         CheckId::Completeness,
     ];
 
-    /// Returns the check with that name.
     /// The name of the check that fails if a client program has.
     pub const CLIENTS: &str = "clients";
+    /// The name of the check that has no verdict if the operations after the faults are missing or were cut off.
+    pub const LAST_PHASE: &str = "last phase";
 
+    /// Returns the check with that name.
     pub fn named(name: &str) -> CheckId {
         let own = CheckId::OF_HARNESS.into_iter().find(|check| check.name() == name);
         own.unwrap_or_else(|| CheckId::Other(name.to_owned()))

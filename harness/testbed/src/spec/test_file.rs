@@ -7,7 +7,7 @@ use std::path::Path;
 use grudge_cluster::fault::BackendKind;
 use grudge_console::exit::Failure;
 use grudge_nemesis::FaultSet;
-use grudge_store::file_mistake;
+use grudge_store::file_kind::FileKind;
 use grudge_system::{self as system, Origin, SystemRef};
 use serde::Deserialize;
 use toml::Spanned;
@@ -69,7 +69,7 @@ impl TestFile {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
         let fault_set = FaultSet::of_test_file(text).map_err(|error| invalid(&error))?;
 
-        let read = system::read(text, &Origin::inline(folder), |test| {
+        let read = system::read(FileKind::Test, text, &Origin::inline(folder), |test| {
             // The client becomes a part of the system below.
             test.remove("client");
             if fault_set.is_some() {
@@ -93,7 +93,7 @@ impl TestFile {
 
         // These defaults depend on the system, so they can only be filled in after it has been read.
         let written: SystemDefaults =
-            toml::from_str(text).map_err(|error| invalid(&file_mistake::of_toml(&error, text)))?;
+            toml::from_str(text).map_err(|error| invalid(&FileKind::Test.mistake(&error, text)))?;
         if let Some(client) = written.client {
             if client.is_empty() {
                 return Err(invalid(&"`client` must not be empty"));

@@ -7,6 +7,7 @@ pub mod bundled;
 pub mod compression;
 pub mod exchanges;
 pub mod file_calls;
+pub mod file_kind;
 pub mod file_mistake;
 pub mod functions;
 pub mod json;

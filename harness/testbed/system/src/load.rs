@@ -7,7 +7,8 @@ use std::{fs, io};
 
 use grudge_nodes_catalog as systems;
 use grudge_store::bundled::{self, BundledFile, BundledKind};
-use grudge_store::{did_you_mean_file, file_mistake};
+use grudge_store::did_you_mean_file;
+use grudge_store::file_kind::FileKind;
 use grudge_workloads_catalog::PLAN;
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, Deserializer, Error};
@@ -210,7 +211,7 @@ fn parsed_once(name: &str) -> Result<&'static System, SystemError> {
 
 /// Parses a system's description.
 fn system(text: &str, origin: &Origin) -> Result<System, String> {
-    read(text, origin, |table| Some(table))
+    read(FileKind::System, text, origin, |table| Some(table))
 }
 
 /// Parses a TOML text in which the table selected by `system` describes a system. Keys that it omits are taken from the
@@ -219,11 +220,12 @@ fn system(text: &str, origin: &Origin) -> Result<System, String> {
 /// # Errors
 /// The first mistake, with its line.
 pub fn read<T: DeserializeOwned>(
+    kind: FileKind,
     text: &str,
     origin: &Origin,
     system: impl for<'a, 'i> FnOnce(&'a mut DeTable<'i>) -> Option<&'a mut DeTable<'i>>,
 ) -> Result<T, String> {
-    let with_line = |error: Error| file_mistake::of_toml(&error, text);
+    let with_line = |error: Error| kind.mistake(&error, text);
 
     let mut base_text = String::new();
     let mut table = DeTable::parse(text).map_err(with_line)?;

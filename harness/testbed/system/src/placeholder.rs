@@ -81,6 +81,41 @@ impl System {
         );
         Err(Mistake::new(NODE_KEYS, sentence).in_text(line_with("peers", text)))
     }
+
+    /// Finds arguments such as `{data_dir}` or `{IP}`. They are only worth a warning, since the server may be the one
+    /// that replaces them.
+    #[must_use]
+    pub fn misspelt_placeholders(&self) -> Vec<Mistake> {
+        let mut mistakes = Vec::new();
+
+        for text in self.arguments().filter(|text| !text.contains(char::is_whitespace)) {
+            for name in names_in_braces(text) {
+                let Some(meant) = meant_by(name) else { continue };
+                let sentence =
+                    format!("`{{{name}}}` is not a placeholder, and stays as it is (did you mean `{{{meant}}}`?)");
+                mistakes.push(Mistake::new(NODE_KEYS, sentence).in_text(text));
+            }
+        }
+        mistakes
+    }
+}
+
+/// Returns the placeholder that a name with capitals or underscores stands for, as a whole or by one of its words.
+fn meant_by(name: &str) -> Option<&'static str> {
+    let spelling = name.to_lowercase().replace('_', "-");
+    if spelling == name || !spelling.chars().all(|c| c.is_ascii_lowercase() || c == '-') {
+        return None;
+    }
+
+    let mut candidates = [spelling.as_str()].into_iter().chain(spelling.split('-'));
+    candidates.find_map(|word| NODE.iter().copied().find(|known| *known == word))
+}
+
+/// Returns what stands between braces, except for shell variables and escaped braces.
+fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
+    let braces =
+        text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$') && !text[*at..].starts_with(BRACE));
+    braces.filter_map(|(at, _)| Some(text[at + 1..].split_once('}')?.0))
 }
 
 /// Escapes all that looks like a placeholder in a text that was not written for Grudge.
@@ -135,13 +170,10 @@ fn leader_query_texts(leader: &Leader) -> impl Iterator<Item = (&String, &'stati
 /// reported.
 fn unknown<'a>(text: &'a str, known: &[&str]) -> Option<&'a str> {
     let is_script = text.contains(char::is_whitespace);
-    let names =
-        text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$') && !text[*at..].starts_with(BRACE));
-    let names = names.filter_map(|(at, _)| Some(text[at + 1..].split_once('}')?.0));
 
     let is_name = |name: &&str| !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c == '-');
     let is_meant = |name: &str| name.len() > 2 && NODE.iter().chain(PEER).any(|known| known.starts_with(name));
-    names.filter(is_name).find(|name| !known.contains(name) && (!is_script || is_meant(name)))
+    names_in_braces(text).filter(is_name).find(|name| !known.contains(name) && (!is_script || is_meant(name)))
 }
 
 /// Shortens a text for an error message.
@@ -170,6 +202,12 @@ mod tests {
         for (text, name) in table {
             assert_eq!(unknown(text, NODE), name, "{text}");
         }
+    }
+
+    #[test]
+    fn a_placeholder_in_another_spelling_is_recognized() {
+        let names = ["data_dir", "IP", "first_ip", "data", "log_level", "\"id\":A"];
+        assert_eq!(names.map(meant_by), [Some("data"), Some("ip"), Some("first-ip"), None, None, None]);
     }
 
     #[test]

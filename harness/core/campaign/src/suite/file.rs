@@ -33,7 +33,8 @@ use grudge_testbed::console::names::quoted;
 use grudge_testbed::nemesis::FaultSet;
 use grudge_testbed::spec::{self, Overrides, TestFile, TestSpec};
 use grudge_testbed::store::bundled::{self, BundledFile, BundledKind};
-use grudge_testbed::store::{did_you_mean_file, file_mistake};
+use grudge_testbed::store::did_you_mean_file;
+use grudge_testbed::store::file_kind::FileKind;
 use grudge_testbed::system::{SystemRef, is_path};
 use jiff::SignedDuration;
 use rand::SeedableRng;
@@ -217,7 +218,7 @@ impl Suite {
     /// Parses the text of a suite file.
     pub(crate) fn parse_for(world: World, path: &Path, text: &str, seed: u64) -> Result<Suite, Failure> {
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&file_mistake::of_toml(&error, text)))?;
+        let file: SuiteFile = toml::from_str(text).map_err(|error| invalid(&FileKind::Suite.mistake(&error, text)))?;
         if file.budget.is_some_and(|budget| !budget.is_positive()) {
             return Err(invalid(&"`budget` must be more than 0"));
         }

@@ -8,7 +8,7 @@ use grudge_checkers::history::Reading;
 use grudge_checkers::history::log::{Field, LogReading, Mapping, Survey, lacks_column};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::text::escaped;
-use grudge_testbed::store::file_mistake;
+use grudge_testbed::store::file_kind::FileKind;
 use toml::Table;
 
 use super::args::{CheckArgs, MappedColumn};
@@ -109,5 +109,5 @@ fn read(path: &Path) -> Result<Table, Failure> {
     // It is first read by itself, so that a mistake has its line.
     toml::from_str::<Mapping>(text)
         .and_then(|_| text.parse())
-        .map_err(|error| refuse(file_mistake::of_toml(&error, text)))
+        .map_err(|error| refuse(FileKind::Mapping.mistake(&error, text)))
 }

@@ -1,12 +1,12 @@
 //! Holds the JSON schemas to the files that come with grudge.
 
 use grudge_testbed::store::bundled::{BundledFile, BundledKind};
+use grudge_testbed::store::file_kind::FileKind;
 use serde_json::Value;
 
-use super::SCHEMAS;
-
 fn schema_of(kind: &str) -> Value {
-    let (_, text) = SCHEMAS.iter().find(|(name, _)| name.starts_with(kind)).expect("there is such a schema");
+    let schemas = FileKind::ALL.map(FileKind::schema_file);
+    let (_, text) = schemas.iter().find(|(name, _)| name.starts_with(kind)).expect("there is such a schema");
     serde_json::from_str(text).expect("it is JSON")
 }
 

@@ -81,7 +81,11 @@ impl Node {
                 Ok(number.as_f64().unwrap_or_default().to_string())
             }
             Content::Scalar(value) if !value.is_null() => Ok(value.to_string()),
-            _ => Err(self.error("expected a text")),
+            Content::Scalar(_) => Err(self.error("a value is missing here")),
+            Content::List(_) => Err(self.error("expected one value, not a list")),
+            Content::Map(_) => Err(self.error(
+                "expected a text, but a colon before a space makes a key: write `NAME=value`, or put the text in quotes",
+            )),
         }
     }
 
@@ -125,7 +129,12 @@ impl Node {
         match &self.content {
             Content::Map(entries) => Ok(entries),
             Content::Scalar(Value::Null) => Ok(&[]),
-            _ => Err(self.error("expected keys with values")),
+            Content::Scalar(value) => Err(self.error(format!(
+                "expected keys with values, not only {value}: write each on a line of its own below, as `key: value`"
+            ))),
+            Content::List(_) => {
+                Err(self.error("expected keys with values, not a list: write `key: value` without `-`"))
+            }
         }
     }
 

@@ -3,23 +3,69 @@
 //! Serde speaks of fields, variants, sequences and structs, and gives a format nothing but the finished sentence. So its
 //! few forms of sentences are read here. One that is not among them is passed on as it is.
 
+mod advice;
+
+use toml::de::DeTable;
+
+use self::advice::Place;
 use super::bundled::{did_you_mean, similar};
+use super::file_kind::{FileKind, Schema};
 
 /// The key and the value of the line at which an error points, as they are written.
 #[derive(Clone, Copy)]
 struct Written<'t> {
     key: &'t str,
     value: &'t str,
+    /// Set if the value can be turned into an example of the right form.
+    guesses_example: bool,
 }
 
 /// Describes an error in this text of TOML: its line with a mark, what is wrong there, and what to write instead.
 pub fn of_toml(error: &toml::de::Error, text: &str) -> String {
+    described(error, text, true)
+}
+
+impl FileKind {
+    /// Describes an error as [`of_toml`] does, and adds what the schema of such a file says about the key.
+    pub fn mistake(self, error: &toml::de::Error, text: &str) -> String {
+        let file = DeTable::parse(text).ok();
+        let place = file.as_ref().zip(error.span()).and_then(|(file, span)| Place::of(file.get_ref(), span.start));
+        let Some(place) = place else { return of_toml(error, text) };
+
+        let schema = Schema::of(self);
+        let mut lines = Vec::new();
+
+        if error.message().starts_with(UNKNOWN_KEY) {
+            lines.push(of_toml(error, text));
+
+            // The nearest spelling is the likeliest remedy, and more would only distract from it.
+            if !lines[0].ends_with("?)") {
+                lines.extend(place.on_unknown_key(&schema));
+            }
+        } else if is_about_form(error.message()) {
+            let forms = place.forms(&schema);
+            lines.push(described(error, text, forms.is_none()));
+            lines.extend(forms);
+            lines.extend(place.meaning(&schema));
+        } else {
+            lines.push(of_toml(error, text));
+        }
+        lines.join("\n")
+    }
+}
+
+/// Returns true if serde has refused a value for its type, and not for what it says.
+fn is_about_form(message: &str) -> bool {
+    ["invalid type: ", "invalid length ", "wanted ", "data did not match"].iter().any(|it| message.starts_with(it))
+}
+
+fn described(error: &toml::de::Error, text: &str, guesses_example: bool) -> String {
     let mut error = error.clone();
     error.set_input(Some(text));
 
     let (before, value) = error.span().and_then(|span| text.get(..span.start).zip(text.get(span))).unwrap_or_default();
     let key = before.trim_end().strip_suffix('=').and_then(|line| line.trim_end().rsplit([' ', '\n', '{', ',']).next());
-    let mut sentence = reworded(error.message(), key.map(|key| Written { key, value }));
+    let mut sentence = reworded(error.message(), key.map(|key| Written { key, value, guesses_example }));
 
     // It is easy to forget that a table has no end.
     let begins_line = before.trim_end_matches([' ', '\t']).ends_with('\n');
@@ -86,7 +132,7 @@ fn reworded(message: &str, written: Option<Written<'_>>) -> String {
 
     let subject = written.map_or_else(|| "this".to_owned(), |written| format!("`{}`", written.key));
     let Form { description, example } = Form::of(expected, written.map_or("", |written| written.value));
-    match written.zip(example) {
+    match written.filter(|written| written.guesses_example).zip(example) {
         Some((written, example)) => format!("{subject} must be {description}, as in: {} = {example}", written.key),
         None => format!("{subject} must be {description}"),
     }
@@ -196,5 +242,28 @@ mod tests {
             let message = of_toml(&toml::from_str::<File>(text).expect_err(text), text);
             assert!(message.starts_with("line ") && message.ends_with(ending), "{message}");
         }
+    }
+
+    #[test]
+    fn the_schema_says_where_a_key_belongs_and_what_it_is_called() {
+        let table = [
+            (FileKind::Test, "duration = '5s'", "perhaps `time`: Duration of the main phase."),
+            (FileKind::System, "[system]\nname = 'kv'", "write `name` without `system` around"),
+            (FileKind::System, "not_leader = []", "`not-leader` can stand in `http`"),
+        ];
+
+        for (kind, text, advice) in table {
+            let message = kind.mistake(&toml::from_str::<File>(text).expect_err(text), text);
+            assert!(message.contains(advice), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_list_of_tables_is_sketched_and_not_guessed() {
+        type Tables = std::collections::BTreeMap<String, Vec<File>>;
+
+        let text = "needs = 'kvd'";
+        let message = FileKind::System.mistake(&toml::from_str::<Tables>(text).expect_err(text), text);
+        assert!(message.contains("must be a list\n`needs` is written as [{ file = …, install = … }]"), "{message}");
     }
 }
