@@ -159,7 +159,7 @@ fn damage_is_named_by_line_and_column() {
         (
             &format!("{schema}{row}1,1,0,ok,write,,1,,,,x\n"),
             1,
-            "line 4, column 11: the row has 11 columns, the first row 10",
+            "line 4, column 11: the row has 11 columns, the first row 10: a value with commas needs quotes",
         ),
         (
             &format!("{schema}{row}1,x,0,ok,write,,1,,,\n"),

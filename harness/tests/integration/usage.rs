@@ -66,6 +66,11 @@ fn a_mistake_leads_to_its_remedy() {
         (String::new(), "sim --system raft", "`grudge sim raft`"),
         ("time = '1s'".to_owned(), "test test.toml", "must name its system"),
         (String::new(), "test raft --keys many", "expected a whole number"),
+        (
+            "name = 'x'\ncommand = ['x', '%{time}']\nclient-port = 1\nprotocol = 'redis'".to_owned(),
+            "test test.toml",
+            "{brace}time}",
+        ),
         (String::new(), "sim raft --seed 1..5", "--seeds"),
         (String::new(), "sim raft --faults kill-leader", "did you mean `kill:leader`?"),
         (String::new(), "init kv.toml python3 kv.py", "-- python3"),

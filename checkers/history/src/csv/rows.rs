@@ -220,7 +220,8 @@ impl<'r> Row<'r> {
 
         // A spreadsheet may leave empty fields behind the last column.
         if let Some(at) = (expected..found).find(|at| !self.written(*at).trim().is_empty()) {
-            let problem = format!("the row has {found} columns, the first row {expected}");
+            let problem =
+                format!("the row has {found} columns, the first row {expected}: a value with commas needs quotes");
             return error(expected, at.min(expected), problem);
         }
 

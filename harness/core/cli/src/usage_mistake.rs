@@ -73,7 +73,8 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
             };
             let value = context(ContextKind::InvalidValue)?;
             let option = context(ContextKind::InvalidArg)?;
-            let advice = plural_of(option, command).map(|plural| format!("; several are given by --{plural}"));
+            let advice = plural_of(option, command)
+                .map(|plural| format!("; several are given by --{plural}, as in --{plural} 1..10"));
             Some(format!("invalid value '{value}' for '{option}': expected {expected}{}", advice.unwrap_or_default()))
         }
         _ => None,

@@ -27,6 +27,12 @@ impl FileKind {
             FileKind::Mapping => ("mapping.schema.json", include_str!("../schemas/mapping.schema.json")),
         }
     }
+
+    /// Returns true if such a file can have this key outside of all tables.
+    #[must_use]
+    pub fn has_key(self, name: &str) -> bool {
+        Schema::of(self).keys(&[]).iter().any(|key| key.name == name)
+    }
 }
 
 /// A key that a table can have.

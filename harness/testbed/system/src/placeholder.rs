@@ -82,6 +82,12 @@ impl System {
         Err(Mistake::new(NODE_KEYS, sentence).in_text(line_with("peers", text)))
     }
 
+    /// Returns the name of the first placeholder of a node in a text.
+    #[must_use]
+    pub fn placeholder_in(text: &str) -> Option<&str> {
+        names_in_braces(text).find(|name| NODE.contains(name))
+    }
+
     /// Finds arguments such as `{data_dir}` or `{IP}`. They are only worth a warning, since the server may be the one
     /// that replaces them.
     #[must_use]
@@ -152,7 +158,11 @@ fn describe_unknown(name: &str, text: &str, known: &[&'static str]) -> String {
     let suggestion = bundled::did_you_mean(&similar.iter().map(String::as_str).collect::<Vec<_>>());
 
     let list = if known.is_empty() { "there are none here".to_owned() } else { known.join(", ") };
-    format!("`{{{name}}}` in `{}` is not a placeholder{suggestion}; known: {list}", shortened(text))
+    let escape = match known == NODE && suggestion.is_empty() {
+        true => format!(". Write the value itself, or `{BRACE}{name}}}` if the server is to get the braces"),
+        false => String::new(),
+    };
+    format!("`{{{name}}}` in `{}` is not a placeholder{suggestion}; known: {list}{escape}", shortened(text))
 }
 
 /// Returns the texts of the leader query, with their placeholders.

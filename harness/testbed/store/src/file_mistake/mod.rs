@@ -79,6 +79,12 @@ fn described(error: &toml::de::Error, text: &str, guesses_example: bool) -> Stri
         sentence = format!("there can be several of this table, so each begins with [{header}]");
     }
 
+    // Only a delimiter can follow the end of a text.
+    let next = text.get(before.len()..).and_then(|rest| rest.chars().next());
+    if before.ends_with('"') && next.is_some_and(|next| !next.is_whitespace() && !"\",]}#=".contains(next)) {
+        sentence += "\nthe quotation mark before it ends a text: put a text that has such marks between single quotes";
+    }
+
     let whole = error.to_string().replacen("TOML parse error at ", "", 1);
     match whole.rsplit_once(error.message()) {
         Some((place, rest)) => format!("{place}{sentence}{}", rest.trim_end()),
@@ -89,6 +95,12 @@ fn described(error: &toml::de::Error, text: &str, guesses_example: bool) -> Stri
 /// Rewords a message of serde whose place is not known.
 pub fn in_plain_words(message: &str) -> String {
     reworded(message, None)
+}
+
+/// Returns the key of which a message of serde says that it is unknown.
+#[must_use]
+pub fn unknown_key(message: &str) -> Option<&str> {
+    message.strip_prefix(UNKNOWN_KEY)?.split('`').next()
 }
 
 const UNKNOWN_KEY: &str = "unknown field `";
@@ -228,6 +240,7 @@ mod tests {
             ("client_port = 1", "unknown key `client_port` (did you mean `client-port`?)"),
             ("colour = 1", "unknown key `colour`; the keys here are client-port, command, time, inner, role"),
             ("[inner]\nnodes = 3", "belongs to [inner], as all do until the next table"),
+            (r#"command = "{"a": 1}""#, "between single quotes"),
             ("[command]", "each begins with [[command]]"),
             ("command = \"a 'b c'\"", r#"command = ["sh", "-c", "a 'b c'"]"#),
             ("client-port = '80'", "`client-port` must be a whole number from 0 to 65535, as in: client-port = 80"),

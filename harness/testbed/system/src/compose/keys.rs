@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use grudge_store::bundled::{did_you_mean, similar};
+use grudge_store::file_kind::FileKind;
 
 use super::tree::Node;
 use crate::secrets::Secrets;
@@ -69,10 +70,7 @@ impl Notes {
 
             return Err(node.error(match REFUSED.iter().find(|(keys, _)| lists_it(keys)) {
                 Some((_, why)) => format!("`{key}` cannot be honoured: {why}. {}", advice(key)),
-                None => format!(
-                    "unknown key `{key}`{}",
-                    did_you_mean(&similar(key, rest.absent_keys.iter().map(String::as_str)))
-                ),
+                None => format!("unknown key `{key}`{}", alternatives(key, rest)),
             }));
         }
         Ok(())
@@ -88,6 +86,20 @@ impl Notes {
         }
         self.sentences
     }
+}
+
+/// Suggests what an unknown key of this table may have been meant to be.
+fn alternatives(key: &str, table: &Node) -> String {
+    let unused = BTreeSet::from_iter(table.absent_keys.iter().map(String::as_str));
+
+    let near = similar(key, unused.iter().copied());
+    if !near.is_empty() || unused.is_empty() {
+        return did_you_mean(&near);
+    }
+    if FileKind::System.has_key(key) {
+        return "; it is a key of Grudge, and those stand in `x-grudge`".to_owned();
+    }
+    format!("; further keys that have an effect here are {}", Vec::from_iter(unused).join(", "))
 }
 
 /// Says how to do without a key, and leave the Compose file as it is.

@@ -25,6 +25,7 @@ mod yaml;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use grudge_store::file_kind::FileKind;
 use grudge_store::{file_mistake, json};
 use project::Project;
 use serde_json::{Value, json};
@@ -184,5 +185,11 @@ fn wrong_setting(settings: &Node, error: &dyn ToString) -> String {
     // The position is one in the JSON that the settings have passed through.
     let error = error.to_string();
     let cause = error.rsplit_once(" at line ").map_or(&*error, |(cause, _)| cause);
-    settings.error(format!("`{EXTENSION}`: {}", file_mistake::in_plain_words(cause)))
+    let mut sentence = file_mistake::in_plain_words(cause);
+
+    // A service has fewer keys than the whole system.
+    if let Some(key) = file_mistake::unknown_key(cause).filter(|key| FileKind::System.has_key(key)) {
+        sentence += &format!("\n`{key}` can stand directly in the `{EXTENSION}` that is beside `services`");
+    }
+    settings.error(format!("`{EXTENSION}`: {sentence}"))
 }
