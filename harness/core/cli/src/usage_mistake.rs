@@ -105,7 +105,7 @@ fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<
 /// Explains a word that was probably meant as the beginning of a program's command line.
 fn of_program(word: &str, command: &Command) -> Option<String> {
     command.get_positionals().find(|argument| argument.is_last_set())?;
-    Some(format!("unexpected argument '{word}'; a command to run follows two hyphens: -- {word} …"))
+    Some(format!("unexpected argument '{word}'; if it begins a command to run, write: -- {word} …"))
 }
 
 /// Returns the command's option that is named as the plural of this one, such as `seeds` for `--seed <N>`.

@@ -23,7 +23,7 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
     let was_reached = was_asked && system.leader.as_ref().is_none_or(|leader| leader.command.is_empty());
 
     let is_one_word = matches!(system.command.as_slice(), [word] if word.contains(' '));
-    if is_one_word && matches!(error, ClusterError::Spawn { .. }) {
+    if is_one_word && matches!(error, ClusterError::Spawn { .. }) && misses_file(error) {
         advice.push(
             "The whole `command` is one word, which is taken for the name of a program. Give each argument by itself, \
              as in command = [\"python3\", \"{here}/kv.py\"]; on a command line, leave out the quotes around it."
@@ -41,11 +41,8 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
         advice.push(format!("A node starts in a folder of its own. {remedy}"));
     }
 
-    if let Some(name) = log_of(error).iter().find_map(|line| System::placeholder_in(line)) {
-        advice.push(format!(
-            "The node has got `{{{name}}}` as it is. Placeholders are not replaced in the keys of Compose itself, nor in \
-             files that the server reads: use a fixed path, the name of a service, or 0.0.0.0."
-        ));
+    if matches!(error, ClusterError::Died { .. } | ClusterError::NotServing { .. }) {
+        advice.extend(system.unreplaced_placeholder());
     }
 
     if matches!(error, ClusterError::NotServing { .. }) {
@@ -78,17 +75,10 @@ fn misses_file(error: &ClusterError) -> bool {
 
     match error {
         ClusterError::Spawn { cause, .. } => cause.kind() == std::io::ErrorKind::NotFound,
-        _ => log_of(error).iter().any(says_so),
-    }
-}
-
-/// Returns the last lines that the node has logged.
-fn log_of(error: &ClusterError) -> &[String] {
-    match error {
         ClusterError::Command { log, .. } | ClusterError::Died { log, .. } | ClusterError::NotServing { log, .. } => {
-            log
+            log.iter().any(says_so)
         }
-        _ => &[],
+        _ => false,
     }
 }
 

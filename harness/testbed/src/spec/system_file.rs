@@ -47,13 +47,7 @@ pub fn warn_of_mistakes(system: &System, test: Option<&Path>) {
 
 /// Returns the mistakes that reading a system has let pass.
 fn passed_mistakes(system: &System) -> Vec<Mistake> {
-    [
-        system.latent_mistakes(),
-        system.misspelt_placeholders(),
-        system.wrong_tolerated(&FaultKind::names()),
-        system.wrong_extensions(),
-    ]
-    .concat()
+    [system.latent_mistakes(), system.wrong_tolerated(&FaultKind::names()), system.wrong_extensions()].concat()
 }
 
 #[cfg(test)]

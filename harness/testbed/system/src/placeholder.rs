@@ -82,39 +82,31 @@ impl System {
         Err(Mistake::new(NODE_KEYS, sentence).in_text(line_with("peers", text)))
     }
 
-    /// Returns the name of the first placeholder of a node in a text.
+    /// Describes an argument that was probably meant as a placeholder, and that nodes get as it is: one such as
+    /// `{data_dir}`, or any in a key of Compose. The server may want it so, so this is only advice after a failure.
     #[must_use]
-    pub fn placeholder_in(text: &str) -> Option<&str> {
-        names_in_braces(text).find(|name| NODE.contains(name))
-    }
+    pub fn unreplaced_placeholder(&self) -> Option<String> {
+        let mut arguments = self.arguments().chain(&self.each_peer).chain(self.environment.values());
 
-    /// Finds arguments such as `{data_dir}` or `{IP}`. They are only worth a warning, since the server may be the one
-    /// that replaces them.
-    #[must_use]
-    pub fn misspelt_placeholders(&self) -> Vec<Mistake> {
-        let mut mistakes = Vec::new();
+        arguments.find_map(|text| {
+            let escaped = text.split(BRACE).skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+            let mut known = escaped.filter(|name| NODE.contains(name));
+            let name = known.next().or_else(|| names_in_braces(text).find(|name| is_misspelt(name)))?;
 
-        for text in self.arguments().filter(|text| !text.contains(char::is_whitespace)) {
-            for name in names_in_braces(text) {
-                let Some(meant) = meant_by(name) else { continue };
-                let sentence =
-                    format!("`{{{name}}}` is not a placeholder, and stays as it is (did you mean `{{{meant}}}`?)");
-                mistakes.push(Mistake::new(NODE_KEYS, sentence).in_text(text));
-            }
-        }
-        mistakes
+            Some(format!(
+                "The node has got `{{{name}}}` as it is. Placeholders are spelt as {{data}}, {{ip}} or {{peer-id}}, and \
+                 none is replaced in the keys of Compose itself."
+            ))
+        })
     }
 }
 
-/// Returns the placeholder that a name with capitals or underscores stands for, as a whole or by one of its words.
-fn meant_by(name: &str) -> Option<&'static str> {
+/// Returns true for a name with capitals or underscores, of which a word is the name of a placeholder.
+fn is_misspelt(name: &str) -> bool {
     let spelling = name.to_lowercase().replace('_', "-");
-    if spelling == name || !spelling.chars().all(|c| c.is_ascii_lowercase() || c == '-') {
-        return None;
-    }
+    let is_name = spelling.chars().all(|c| c.is_ascii_lowercase() || c == '-');
 
-    let mut candidates = [spelling.as_str()].into_iter().chain(spelling.split('-'));
-    candidates.find_map(|word| NODE.iter().copied().find(|known| *known == word))
+    is_name && spelling != name && spelling.split('-').any(|word| NODE.contains(&word))
 }
 
 /// Returns what stands between braces, except for shell variables and escaped braces.
@@ -215,9 +207,15 @@ mod tests {
     }
 
     #[test]
-    fn a_placeholder_in_another_spelling_is_recognized() {
-        let names = ["data_dir", "IP", "first_ip", "data", "log_level", "\"id\":A"];
-        assert_eq!(names.map(meant_by), [Some("data"), Some("ip"), Some("first-ip"), None, None, None]);
+    fn a_placeholder_that_nodes_get_as_it_is_is_named() {
+        let table =
+            [("{data_dir}", true), ("{IP}", true), ("{brace}data}", true), ("{data}", false), ("{log_level}", false)];
+
+        for (argument, is_named) in table {
+            let text = format!("name = 'x'\nclient-port = 1\nprotocol = 'etcd'\ncommand = ['x', '{argument}']");
+            let system = System::parse(std::path::Path::new("x.toml"), &text).expect(argument);
+            assert_eq!(system.unreplaced_placeholder().is_some(), is_named, "{argument}");
+        }
     }
 
     #[test]

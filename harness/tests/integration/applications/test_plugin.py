@@ -9,6 +9,10 @@ def test_a_sweep_passes(harness):
     assert "2 seeds" in harness.sim("raft", seeds=range(2), nodes=3, time="5s", faults="none").report
 
 
+def test_an_empty_list_means_no_faults(harness):
+    assert "choose faults" in harness.sim("raft", nodes=3, time="20s", faults=[], seed=1).report
+
+
 def test_the_counterexample_is_the_failure(harness):
     with pytest.raises(pytest.fail.Exception, match="linearizable cas-register: invalid"):
         harness.sim("raft", nodes=3, faults="partition:leader", bug="raft-stale-read", seed=3)

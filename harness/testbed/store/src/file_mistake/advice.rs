@@ -13,6 +13,8 @@ pub(super) struct Place<'t> {
     tables: Vec<&'t str>,
     key: &'t str,
     value: &'t DeValue<'t>,
+    /// The table that has the key.
+    table: &'t DeTable<'t>,
 }
 
 impl<'t> Place<'t> {
@@ -27,7 +29,7 @@ impl<'t> Place<'t> {
                 return Some(place);
             }
             if key.span().contains(&byte) || value.span().contains(&byte) {
-                return Some(Place { tables: Vec::new(), key: key.get_ref(), value: value.get_ref() });
+                return Some(Place { tables: Vec::new(), key: key.get_ref(), value: value.get_ref(), table });
             }
         }
         None
@@ -38,7 +40,8 @@ impl<'t> Place<'t> {
         let keys = schema.keys(&self.tables);
 
         let inner = self.value.as_table().into_iter().flat_map(DeTable::keys).map(|name| &**name.get_ref());
-        let known = inner.filter(|name| keys.iter().any(|key| key.name == *name)).map(|name| format!("`{name}`"));
+        let lacking = inner.filter(|name| !self.table.contains_key(*name));
+        let known = lacking.filter(|name| keys.iter().any(|key| key.name == *name)).map(|name| format!("`{name}`"));
         let known: Vec<String> = known.collect();
         if !known.is_empty() {
             return vec![format!("write {} without `{}` around", known.join(", "), self.key)];
@@ -50,7 +53,9 @@ impl<'t> Place<'t> {
 
         let spelling = self.key.to_lowercase();
         let has_meaning = |key: &&Key<'_>| {
-            let text = format!("{} {}", key.name, key.meaning).to_lowercase();
+            // A description begins with what its key is: "The duration of a random fault".
+            let subject = key.meaning.trim_start_matches("The ").split(' ').next().unwrap_or_default();
+            let text = format!("{} {subject}", key.name).to_lowercase();
             let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric()).collect();
             spelling.split(['-', '_']).all(|word| words.contains(&word))
         };

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use grudge_store::bundled::{did_you_mean, similar};
-use grudge_store::file_kind::FileKind;
 
 use super::tree::Node;
 use crate::secrets::Secrets;
@@ -95,9 +94,6 @@ fn alternatives(key: &str, table: &Node) -> String {
     let near = similar(key, unused.iter().copied());
     if !near.is_empty() || unused.is_empty() {
         return did_you_mean(&near);
-    }
-    if FileKind::System.has_key(key) {
-        return "; it is a key of Grudge, and those stand in `x-grudge`".to_owned();
     }
     format!("; further keys that have an effect here are {}", Vec::from_iter(unused).join(", "))
 }

@@ -140,7 +140,7 @@ fn translate(project: &mut Project) -> Result<Vec<ComposeService>, String> {
         if let Some(settings) = settings {
             let translated = json::to_value(role).map_err(|error| error.to_string())?;
             let changed = json::from_value::<NodeRole>(&with_settings(translated, settings)?);
-            *role = changed.map_err(|error| wrong_setting(settings, &error))?;
+            *role = changed.map_err(|error| wrong_setting_of_service(settings, &error))?;
         }
         role.count = role.count.filter(|_| !role.once);
     }
@@ -181,15 +181,21 @@ fn with_settings(mut description: Value, settings: &Node) -> Result<Value, Strin
     Ok(description)
 }
 
+/// A service has fewer keys than the whole system, so one may only stand in the wrong place.
+fn wrong_setting_of_service(settings: &Node, error: &dyn ToString) -> String {
+    let sentence = wrong_setting(settings, error);
+
+    match file_mistake::unknown_key(&error.to_string()) {
+        Some(key) if settings.get(key).is_some() && FileKind::System.has_key(key) => {
+            format!("{sentence}\n`{key}` can stand in the `{EXTENSION}` that is beside `services`")
+        }
+        _ => sentence,
+    }
+}
+
 fn wrong_setting(settings: &Node, error: &dyn ToString) -> String {
     // The position is one in the JSON that the settings have passed through.
     let error = error.to_string();
     let cause = error.rsplit_once(" at line ").map_or(&*error, |(cause, _)| cause);
-    let mut sentence = file_mistake::in_plain_words(cause);
-
-    // A service has fewer keys than the whole system.
-    if let Some(key) = file_mistake::unknown_key(cause).filter(|key| FileKind::System.has_key(key)) {
-        sentence += &format!("\n`{key}` can stand directly in the `{EXTENSION}` that is beside `services`");
-    }
-    settings.error(format!("`{EXTENSION}`: {sentence}"))
+    settings.error(format!("`{EXTENSION}`: {}", file_mistake::in_plain_words(cause)))
 }

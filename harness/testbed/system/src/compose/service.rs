@@ -127,6 +127,10 @@ impl ComposeService {
     }
 
     fn read_dependencies(&mut self, keys: &mut Node, project: &mut Project) -> Result<(), String> {
+        if let Some(one) = keys.get("depends_on").filter(|node| node.is_scalar() && !node.is_null()) {
+            return Err(one.error(format!("`depends_on` must be a list: [{}]", one.text()?)));
+        }
+
         for (name, mut options) in keys.take_entries("depends_on")? {
             let condition = options.take_text("condition")?;
             let is_required = options.take_flag("required")?.unwrap_or(true);

@@ -84,7 +84,7 @@ impl Node {
             Content::Scalar(_) => Err(self.error("a value is missing here")),
             Content::List(_) => Err(self.error("expected one value, not a list")),
             Content::Map(_) => Err(self.error(
-                "expected a text, but a colon before a space makes a key: write `NAME=value`, or put the text in quotes",
+                "expected a text, which needs quotes if it begins with `{` or has `: ` in it; a list of variables has `NAME=value`",
             )),
         }
     }
