@@ -8,7 +8,7 @@ use crate::log::{Field, TimeUnit};
 #[derive(Clone, Debug)]
 pub struct Assumed {
     statement: String,
-    /// Present if another reading is plausible, too. A verdict then needs their [agreement](crate::agreement).
+    /// Present if another reading is plausible, too. A verdict then needs their agreement.
     #[doc(hidden)]
     pub doubt: Option<Doubt>,
 }

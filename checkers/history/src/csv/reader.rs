@@ -20,7 +20,7 @@ use crate::{Event, ReadError};
 /// any order; `type` is its outcome, and `end` may be empty if that is unknown. Each row becomes two events, and such a
 /// file is read as a whole before the first event. Events of the same time are ordered so that operations which touch
 /// are concurrent, except those of one process, which makes one call at a time. Where no sequence of events expresses
-/// that, this one orders more; [`log_check`](crate::log_check) judges such files exactly.
+/// that, this one orders more; `log_check` judges such files exactly.
 #[derive(Debug)]
 pub struct CsvReader<R: Read> {
     rows: Rows<SourceWindow<R>>,

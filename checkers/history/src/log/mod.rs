@@ -1,7 +1,7 @@
 //! Logs: operations with the times at which they began and ended, from any number of files, in any order.
 //!
 //! A [`Mapping`] says what the columns and values of a file mean. A log is kept in memory, in a few dozen bytes for each
-//! operation, and is judged by [`log_check`](crate::log_check).
+//! operation, and is judged by `log_check`.
 
 mod binding;
 mod bodies;

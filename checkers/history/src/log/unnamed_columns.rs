@@ -2,7 +2,7 @@
 //!
 //! They may have their documented meaning, or be further columns, such as a status. Their cells are stored apart until
 //! all files are read. Then a reading is ruled out if it makes no sense of the values. If both readings remain, the log
-//! has the documented one, and a verdict needs the [agreement](crate::agreement) of the other.
+//! has the documented one, and a verdict needs the agreement of the other.
 
 use std::mem::discriminant;
 

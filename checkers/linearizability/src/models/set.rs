@@ -1,5 +1,5 @@
 //! The set with add, remove and contains. It starts empty. (For a set that only grows and is read as a whole there is
-//! [`set`](grudge_checkers_invariants::set).)
+//! `set`.)
 //!
 //! | `f` | `value` of the call | `value` when `ok` |
 //! |---|---|---|

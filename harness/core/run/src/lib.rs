@@ -51,7 +51,7 @@ use real::PreparedRun;
 /// original process waits for that and exits with its exit code.
 ///
 /// Containers, built-in replicas and other helpers are started as the running program with a subcommand, such as
-/// `container` or `node`. A program other than `grudge` must pass such command lines to [`cli::main`](grudge_cli::main).
+/// `container` or `node`. A program other than `grudge` must pass such command lines to `cli::main`.
 ///
 /// # Errors
 /// [`Failure::BadArguments`] if the test is invalid or the deployment does not support it, and [`Failure::Harness`] if

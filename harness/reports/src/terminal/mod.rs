@@ -1,6 +1,6 @@
 //! What is printed on the terminal, as text with colours, which are removed if the output is not a terminal.
 //!
-//! A run has two summaries: one that fits a [`screen`], and a full [`summary`] for `-v`.
+//! A run has two summaries: one that fits a [`screen()`], and a full [`summary`] for `-v`.
 
 mod full;
 mod screen;

@@ -1,4 +1,4 @@
-//! A [quick attempt](super::attempt) to linearize a queue whose values repeat.
+//! A [quick attempt](mod@super::attempt) to linearize a queue whose values repeat.
 //!
 //! An addition is placed only when a removal takes its value: the n-th removal is matched with the n-th addition. A
 //! configuration is then only the set of the calls that are placed, and a wrong choice shows within a few calls.

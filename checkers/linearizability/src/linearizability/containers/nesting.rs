@@ -1,4 +1,4 @@
-//! A [quick attempt](super::attempt) to linearize a stack whose values repeat.
+//! A [quick attempt](mod@super::attempt) to linearize a stack whose values repeat.
 //!
 //! What happens above a value does not depend on what lies beneath it. So a configuration is only the set of the calls
 //! that are placed, with the *frame* of the top value: that value, and the set that was placed when it was pushed. Orders

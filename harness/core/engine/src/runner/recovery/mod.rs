@@ -1,7 +1,7 @@
 //! The recovery phase, and the verdict on it.
 //!
 //! The phase lasts as long as workers make progress, so that a slow system is not taken for a dead one, and has a limit,
-//! so that every run ends. If progress stalls, a [probe](probe) tries whether the system answers single calls with a long
+//! so that every run ends. If progress stalls, a [`probe`] tries whether the system answers single calls with a long
 //! timeout. Whatever else may excuse a system that has not recovered is in [`doubt`].
 //!
 //! The workers of each node share the final reads, and a slow node gets fewer. If progress stalls, the workers that are
