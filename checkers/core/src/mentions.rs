@@ -12,7 +12,7 @@ pub enum Mention {
 }
 
 /// Replaces each phrase for which `name` has another. Keys and values in quotes stay as they are.
-pub fn replace(sentence: &str, name: impl Fn(Mention) -> Option<String>) -> String {
+pub fn replace(sentence: &str, mut name: impl FnMut(Mention) -> Option<String>) -> String {
     let mut replaced = String::new();
     let mut rest = sentence;
 

@@ -5,6 +5,9 @@ use serde_json::Value;
 
 use super::{Kind, numbers};
 
+const MEANINGS: &str = "a call is `invoke`, and ends as `ok` if it took effect, as `fail` if it certainly did not, and as \
+                        `info` if it may have, as after a timeout";
+
 /// Reads a natural number of up to 19 digits and no other characters.
 pub(super) fn natural(text: &str) -> Option<u64> {
     let digits = text.as_bytes();
@@ -29,7 +32,7 @@ pub(super) fn kind(text: &str) -> Result<Kind, String> {
             let name = text.trim().trim_start_matches(':');
             let kinds = [Kind::Invoke, Kind::Ok, Kind::Fail, Kind::Info];
             let kind = kinds.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name));
-            kind.ok_or_else(|| format!("expected invoke, ok, fail or info, found `{text}`"))
+            kind.ok_or_else(|| format!("expected invoke, ok, fail or info, found `{text}`; {MEANINGS}"))
         }
     }
 }

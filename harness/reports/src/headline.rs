@@ -48,6 +48,15 @@ impl Results {
         Some(earliest.map_or(decisive, |(record, _)| record))
     }
 
+    /// Returns the check of a run without a verdict that explains why the others had nothing to go by: a client has
+    /// failed, or the last phase was cut off.
+    pub fn cause_of_doubts(&self) -> Option<&CheckRecord> {
+        let doubted =
+            |name| self.judgements.iter().find(|record| record.checker == name && record.verdict.reason().is_some());
+        let cause = doubted(CheckId::CLIENTS).or_else(|| doubted(CheckId::LAST_PHASE));
+        cause.filter(|_| matches!(self.verdict, Verdict::Unknown { .. }))
+    }
+
     /// Returns the counterexample that reports lead with.
     pub(super) fn witness(&self) -> Option<&Witness> {
         witness_of(self.leading_check()?)

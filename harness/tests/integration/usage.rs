@@ -37,6 +37,14 @@ fn options_may_be_spelt_as_for_jepsen() {
 }
 
 #[test]
+fn a_file_may_count_its_workers_per_node() {
+    assert_eq!(
+        resolved("system = 'raft'\nnodes = 3\nconcurrency = '4n'\nrate = 20", " --faults none")["concurrency"],
+        12
+    );
+}
+
+#[test]
 fn a_simulation_goes_from_seed_to_seed_until_one_fails() {
     let line = "sim raft --nodes 3 --faults partition:leader --bug raft-stale-read --seed 3 --until-failure --jobs 1";
     let said = printed(&run("", line, 1).0);
@@ -58,6 +66,9 @@ fn a_mistake_leads_to_its_remedy() {
         (String::new(), "test test.tmol", "did you mean `test.toml`?"),
         (String::new(), "test tset.toml", "did you mean `test.toml`?"),
         (String::new(), "run raft", "did you mean `grudge test`?"),
+        (String::new(), "suite run small", "did you mean `grudge suite small`?"),
+        (String::new(), "test raft register", "`--workload register`"),
+        ("like = 'raft'\nname = 'x'\n[[leader]]".to_owned(), "test test.toml", "[leader]"),
         (String::new(), "raft", "did you mean `grudge test raft`?"),
         (String::new(), "test raft --time-limit 10", "did you mean `--time`?"),
         (String::new(), "test raft --fresh", "it is an option of `explore`"),
@@ -74,6 +85,7 @@ fn a_mistake_leads_to_its_remedy() {
         (String::new(), "sim raft --seed 1..5", "--seeds"),
         (String::new(), "sim raft --faults kill-leader", "did you mean `kill:leader`?"),
         (String::new(), "init kv.toml python3 kv.py", "-- python3"),
+        ("system = 'raft'\nclients = 3".to_owned(), "test test.toml", "perhaps `concurrency`"),
         ("system = 'raft'\nduration = '5s'".to_owned(), "test test.toml", "perhaps `time`"),
         (step("fault = { kill = ['n1'] }"), "test test.toml", "{ nodes = […] }"),
     ];

@@ -23,11 +23,10 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::{capitalized, quoted};
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::fault::BackendKind;
-use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::{TestSpec, fresh_seed, warn_of_mistakes};
 use grudge_testbed::store::exchanges::{self, ErrorSample};
 use grudge_testbed::system::{System, SystemRef, SystemTemplate, compose};
-use grudge_workloads::check::{CheckRecord, Doubt};
+use grudge_workloads::check::Doubt;
 use grudge_workloads::operation::UNSUPPORTED;
 use grudge_workloads::planned;
 use jiff::SignedDuration;
@@ -340,15 +339,11 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
     )
 }
 
-/// Returns the headline of a trial. A client that has failed, or a last phase that was cut off, is told instead, since it
-/// is the reason why the other checks had nothing to go by.
+/// Returns the headline of a trial, or else the reason why its checks had nothing to go by.
 fn outcome(results: &Results) -> String {
-    let is_cause = |record: &&CheckRecord| [CheckId::CLIENTS, CheckId::LAST_PHASE].contains(&record.checker.as_str());
-    let cause = results.judgements.iter().filter(is_cause).find_map(|record| record.verdict.reason());
-
-    match (&results.verdict, cause) {
-        (Verdict::Unknown { .. }, Some(reason)) => format!("{}.", capitalized(reason.trim_end_matches('.'))),
-        _ => results.headline(),
+    match results.cause_of_doubts().and_then(|record| record.verdict.reason()) {
+        Some(reason) => format!("{}.", capitalized(reason.trim_end_matches('.'))),
+        None => results.headline(),
     }
 }
 

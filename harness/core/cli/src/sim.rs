@@ -228,6 +228,9 @@ fn run_sweep(args: &SimArgs, spec: &TestSpec, backend: BackendKind, seeds: Range
         worst = worst.worst(Verdict::Unknown { reason });
     }
 
+    if !args.json {
+        terminal::print(&terminal::verdict_line(&worst));
+    }
     Ok(Exit::from(&worst))
 }
 

@@ -24,7 +24,7 @@ use grudge_testbed::system::{System, SystemRef, Version, compose, is_path};
 use toml::Table;
 
 use super::heading;
-use super::other_file::{self, FileKind};
+use super::other_file::{self, Purpose};
 
 #[derive(Debug, Args)]
 pub(super) struct SpecArgs {
@@ -252,7 +252,7 @@ impl SpecArgs {
 
         let requested = self.read_argument();
         let requested =
-            requested.map_err(|failure| other_file::explained(failure, Path::new(&self.system), FileKind::Test))?;
+            requested.map_err(|failure| other_file::explained(failure, Path::new(&self.system), Purpose::Test))?;
         Ok(self.requested.get_or_init(|| requested))
     }
 
@@ -299,7 +299,7 @@ impl RequestedTest {
         }
 
         let invalid = |error: &dyn Display| Failure::BadArguments(format!("{}: {error}", path.display()));
-        let meant = if path.exists() { String::new() } else { did_you_mean_file(path) };
+        let meant = did_you_mean_file(path);
         let text = fs::read_to_string(path).map_err(|error| invalid(&format!("{error}{meant}")))?;
         let keys = match compose::is_compose_file(path) {
             true => Table::new(),
@@ -330,7 +330,7 @@ impl RequestedTest {
             return Ok(());
         }
 
-        let meant_file = if Path::new(word).exists() { String::new() } else { did_you_mean_file(Path::new(word)) };
+        let meant_file = did_you_mean_file(Path::new(word));
         if !meant_file.is_empty() {
             return Err(Failure::BadArguments(format!("there is no system or file `{word}`{meant_file}")));
         }

@@ -28,7 +28,7 @@ use grudge_testbed::spec::{self, fresh_seed};
 use jiff::{SignedDuration, Timestamp};
 
 use super::merge::{self, MergeArgs, SuiteOutput};
-use super::other_file::{self, FileKind};
+use super::other_file::{self, Purpose};
 
 const AFTER_HELP: &str = "\
 Examples:
@@ -113,7 +113,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     let file = args.file.as_ref().expect("it is required without a subcommand");
     let world = World::from(args.backend(file));
     let suite = Suite::read_for(world, file, args.seed.unwrap_or_else(fresh_seed));
-    let suite = suite.map_err(|failure| other_file::explained(failure, file, FileKind::Suite))?;
+    let suite = suite.map_err(|failure| other_file::explained(failure, file, Purpose::Suite))?;
     let tests = selected_tests(args, &suite)?;
     if args.list {
         tests.iter().for_each(|test| terminal::print(&format!("{}: {}\n", test.name, test.again)));

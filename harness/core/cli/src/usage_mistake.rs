@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 use std::path::Path;
 
-use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
 use grudge_testbed::console::names::{listed, quoted};
 use grudge_testbed::console::program;
 use grudge_testbed::store::bundled::similar;
@@ -55,8 +55,16 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
         ErrorKind::InvalidSubcommand if command.is_none() => of_command(context(ContextKind::InvalidSubcommand)?),
         ErrorKind::UnknownArgument => match context(ContextKind::InvalidArg)? {
             word if word.starts_with('-') => of_option(word, command?, grudge),
-            word => of_further_value(word, command?, args).or_else(|| of_program(word, command?)),
+            word => of_second_command(word, command?, grudge, args)
+                .or_else(|| of_further_value(word, command?, args))
+                .or_else(|| of_program(word, command?))
+                .or_else(|| of_further_argument(word, command?)),
         },
+        ErrorKind::InvalidSubcommand | ErrorKind::ArgumentConflict
+            if context(ContextKind::InvalidSubcommand).is_some() =>
+        {
+            of_second_command(context(ContextKind::InvalidSubcommand)?, command?, grudge, args)
+        }
         ErrorKind::MissingRequiredArgument => {
             let [_, system] = args.windows(2).find(|pair| pair[0] == "--system")? else { return None };
             let line = format!("{} {} {}", program::name(), command?.get_name(), quoted(system.to_str()?));
@@ -85,6 +93,38 @@ fn is_too_large(error: &ParseIntError) -> bool {
     *error.kind() == IntErrorKind::PosOverflow
 }
 
+/// Explains a word that is one too many since a verb stands before it, as in `grudge suite run small`.
+fn of_second_command(word: &str, command: &Command, grudge: &Command, args: &[OsString]) -> Option<String> {
+    let [_, verb, _] = args.windows(3).find(|words| words[0] == command.get_name() && words[2] == word)? else {
+        return None;
+    };
+
+    let is_verb = grudge.find_subcommand(verb).is_some() || COMMANDS_ELSEWHERE.iter().any(|(theirs, _)| verb == theirs);
+    let line = format!("{} {} {}", program::name(), command.get_name(), quoted(word));
+    is_verb.then(|| format!("unexpected argument '{word}'; did you mean `{line}`?"))
+}
+
+/// Explains a word that is one too many by the usual options whose value it could be.
+fn of_further_argument(word: &str, command: &Command) -> Option<String> {
+    let name = command.get_name();
+    let takes = |option: &str, word: &str| {
+        let line = [name, &format!("--{option}"), word];
+        let refusal = command.clone().try_get_matches_from(line).err().map(|error| error.kind());
+        refusal.is_none_or(|kind| kind == ErrorKind::MissingRequiredArgument)
+    };
+
+    let usual = command.get_arguments().filter(|option| !option.is_hide_short_help_set() && !option.is_hide_set());
+    let with_value = usual.filter(|option| option.get_action().takes_values()).filter_map(Arg::get_long);
+    let mut fitting: Vec<&str> = with_value.filter(|option| takes(option, word)).collect();
+
+    // That an option takes the word says little if it takes any.
+    fitting.sort_by_key(|option| takes(option, "?"));
+    let lines: Vec<String> = fitting.iter().take(2).map(|option| format!("`--{option} {word}`")).collect();
+
+    let advice = format!("a value needs its option before it, as in {}", lines.join(" or "));
+    (!lines.is_empty()).then(|| format!("unexpected argument '{word}'; {advice}"))
+}
+
 /// Explains a word that follows the value of an option, and was probably meant as another one.
 fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<String> {
     let [name, value, _] = args.windows(3).find(|words| words[2] == word)? else { return None };
@@ -108,10 +148,13 @@ fn of_program(word: &str, command: &Command) -> Option<String> {
     Some(format!("unexpected argument '{word}'; if it begins a command to run, write: -- {word} …"))
 }
 
-/// Returns the command's option that is named as the plural of this one, such as `seeds` for `--seed <N>`.
+/// Returns the command's option that takes a range of what this one takes, such as `seeds` for `--seed <N>`.
 fn plural_of<'c>(option: &str, command: Option<&'c Command>) -> Option<&'c str> {
     let name = option.strip_prefix("--")?.split(' ').next()?;
-    options(command?).find(|other| other.strip_suffix('s') == Some(name))
+    let takes_range = |other: &&Arg| other.get_value_names().unwrap_or_default().iter().any(|name| name.contains(".."));
+
+    let mut names = command?.get_arguments().filter(takes_range).filter_map(Arg::get_long);
+    names.find(|other| other.strip_suffix('s') == Some(name))
 }
 
 fn of_command(word: &str) -> Option<String> {
@@ -141,6 +184,7 @@ fn of_option(word: &str, command: &Command, grudge: &Command) -> Option<String> 
     let advice = match nearest_option(&name, command) {
         _ if own_name == "test" && name == "sim" => format!("`{} sim` runs a test in simulation", program::name()),
         _ if own_name == "sim" && name == "real" => format!("`{} test` runs a test on real processes", program::name()),
+        _ if name == "profile" => "the variable COMPOSE_PROFILES chooses the profiles of a Compose file".to_owned(),
         Some(nearest) => format!("did you mean `--{nearest}`?"),
         None if others.is_empty() => format!("`{} {own_name} --help` lists its options", program::name()),
         None => format!("it is an option of {}, and not of `{own_name}`", listed(&others)),
@@ -157,11 +201,11 @@ fn nearest_option<'c>(name: &str, command: &'c Command) -> Option<&'c str> {
     // A single letter stands for an option that begins with it, and the usual ones come first.
     if name.len() == 1 {
         let usual = command.get_arguments().filter(|option| !option.is_hide_short_help_set());
-        return usual.filter_map(clap::Arg::get_long).find(|option| option.starts_with(name));
+        return usual.filter_map(Arg::get_long).find(|option| option.starts_with(name));
     }
     similar(name, options(command)).into_iter().min_by_key(|option| option.len().abs_diff(name.len()))
 }
 
 fn options(command: &Command) -> impl Iterator<Item = &str> {
-    command.get_arguments().filter(|option| !option.is_hide_set()).filter_map(clap::Arg::get_long)
+    command.get_arguments().filter(|option| !option.is_hide_set()).filter_map(Arg::get_long)
 }

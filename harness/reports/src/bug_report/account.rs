@@ -23,30 +23,38 @@ pub struct Account {
 }
 
 impl Account {
-    /// Tells the violation of the run in a folder. Returns none unless the run is invalid.
-    pub fn of(results: &Results, folder: &Path, detail: Detail) -> Option<Account> {
+    /// Tells the violation of the run in a folder, in the most detail that `fits`, and otherwise in the least. Returns none
+    /// unless the run is invalid.
+    pub fn of(results: &Results, folder: &Path, fits: impl Fn(&Account) -> bool) -> Option<Account> {
         let lanes = lanes::read(&folder.join(LANES));
         let view = RunView { results, calls: &[], lanes: &lanes, folder };
         let run = FailedRun::of(&view)?;
-        let story = Story::of(&run, detail);
 
-        let names = ServiceNames::of(results);
+        let [more @ .., least] = Detail::BRIEF;
+        let fitting = more.into_iter().map(|detail| Account::with(&run, detail)).find(fits);
+        Some(fitting.unwrap_or_else(|| Account::with(&run, least)))
+    }
+
+    fn with(run: &FailedRun<'_>, detail: Detail) -> Account {
+        let story = Story::of(run, detail);
+
+        let names = ServiceNames::of(run.results);
         let plain = |markdown: &str| without_markup(markdown, &names);
 
         // The words of a user's own check may have a value that only looks like the name of a node.
-        let observed = observation::of(&run, &story);
+        let observed = observation::of(run, &story);
         let observed = if run.promise.is_built_in {
             plain(&observed)
         } else {
             without_markup(&observed, &ServiceNames::default())
         };
 
-        Some(Account {
+        Account {
             expected: run.promise.is_built_in.then(|| plain(&run.promise.sentence)),
             observed,
             steps: story.steps().map(|step| plain(&step)).collect(),
             notes: plain(&story.notes()),
-        })
+        }
     }
 }
 

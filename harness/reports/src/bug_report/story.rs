@@ -2,7 +2,6 @@
 //!
 //! Simulated runs have no recorded requests and answers, so their steps only name operations and values.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use grudge_checkers::diagnosis::ReadAnomaly;
@@ -230,15 +229,14 @@ impl Story {
 
 /// Chooses at most so many operations. Those that the reason of the check cites are left out last.
 fn most_telling<'w>(all: &[WitnessCall<'w>], reason: &str, max: usize) -> Vec<WitnessCall<'w>> {
-    let cited = RefCell::new(BTreeSet::new());
+    let mut cited = BTreeSet::new();
     mentions::replace(reason, |mention| {
         if let Mention::Event(index) | Mention::Events(index, _) = mention {
-            cited.borrow_mut().insert(index);
+            cited.insert(index);
         }
         None
     });
 
-    let cited = cited.into_inner();
     let is_cited = |call: &WitnessCall<'_>| {
         cited.contains(&call.first.index) || call.completion.is_some_and(|end| cited.contains(&end.index))
     };

@@ -18,7 +18,7 @@ use owo_colors::OwoColorize;
 
 use super::full::commonest_error;
 use super::{colored, heading};
-use crate::bug_report::{Account, Detail};
+use crate::bug_report::Account;
 use crate::headline::from_first_word;
 use crate::lead_up::shown_line;
 use crate::service_names::ServiceNames;
@@ -40,15 +40,17 @@ pub fn screen(results: &Results, folder: &Path) -> String {
     let beginning = heading(results) + &activity(results);
     let end = other_checks(results) + &remarks(results) + &ways_on(results, folder);
 
-    // The choice does not depend on the terminal, so that two people who talk about a run see the same steps.
-    let mut text = String::new();
-    for detail in Detail::BRIEF {
-        text = format!("{beginning}\n{}{end}", findings(results, folder, detail));
-        if width::wrapped(&text, COLUMNS).lines().count() <= MAX_LINES {
-            break;
-        }
-    }
-    width::fitted(&text)
+    let whole = |findings: &str| format!("{beginning}\n{findings}{end}");
+
+    let violated = results.leading_check().and_then(|record| {
+        let circumstances = circumstances(results, record, folder);
+        let text = |account: &Account| whole(&format!("{}{circumstances}\n", violation(results, record, account)));
+
+        // The choice does not depend on the terminal, so that two people who talk about a run see the same steps.
+        let fits = |account: &Account| width::wrapped(&text(account), COLUMNS).lines().count() <= MAX_LINES;
+        Account::of(results, folder, fits).map(|account| text(&account))
+    });
+    width::fitted(&violated.unwrap_or_else(|| whole(&doubts(results, folder))))
 }
 
 /// Says how much the run has done.
@@ -80,18 +82,13 @@ fn activity(results: &Results) -> String {
     escaped(&text) + "\n"
 }
 
-/// Tells the violation of an invalid run, or the doubts of one without a verdict.
-fn findings(results: &Results, folder: &Path, detail: Detail) -> String {
-    if let Some((record, account)) = results.leading_check().zip(Account::of(results, folder, detail)) {
-        return violation(results, record, &account) + &circumstances(results, record, folder) + "\n";
-    }
-
-    // A client that has failed is the reason why the other checks had nothing to go by.
-    let told = results.judgements.iter().filter(|record| is_told(results, record));
-    let (of_clients, others): (Vec<_>, Vec<_>) = told.partition(|record| record.checker == CheckId::CLIENTS);
+/// Tells the doubts of a run without a verdict, and the informational findings of a valid one.
+fn doubts(results: &Results, folder: &Path) -> String {
+    let cause = results.cause_of_doubts();
+    let others = results.judgements.iter().filter(|record| is_told(results, record) && Some(*record) != cause);
 
     let mut text = String::new();
-    for record in of_clients.into_iter().chain(others) {
+    for record in cause.into_iter().chain(others) {
         let _ = writeln!(text, "{}", result_of(record));
         for line in record.verdict.reason().into_iter().chain(plain_notes(record)) {
             let _ = writeln!(text, "  {}", escaped(line));

@@ -29,7 +29,7 @@ pub(super) const FAMILIES: &[Family] = &[
     family(&["processes"], &["crashed"]),
     family(&["logs"], &["fatal log line"]),
     family(&["messages"], &["not a message", "too many messages", "too slow"]),
-    family(&["faults", "completeness", "clients", "assertions-reached", "workload", "last phase"], &[]),
+    family(&["faults", "completeness", "clients", "assertions-reached", "workload", CheckId::LAST_PHASE], &[]),
 
     family(&["linearizable register", "linearizable cas-register"],
         &["stale read", "lost write", "phantom value", "read of a failed write", ReadAnomaly::Undone.name()]),

@@ -127,8 +127,9 @@ pub struct TestSpec {
     /// Number of nodes. A file may omit it, see [`TestSpec::parse`].
     #[serde(default)]
     pub nodes: usize,
-    /// Number of workers; worker i uses node i modulo the number of nodes. A file may omit it, too.
+    /// Number of workers (concurrent clients); worker i uses node i modulo the number of nodes. A file may omit it, too.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(with = "super::workers::WrittenWorkers"))]
     pub concurrency: usize,
     /// Number of keys (registers, locks) in use at a time; the workload decides if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -188,14 +189,15 @@ pub struct Overrides {
     /// Number of nodes, 1 to 64 [default: the system's own, mostly 5, or the number of hosts]
     #[arg(long, value_name = "N", value_parser = parse_nodes, help_heading = heading::SYSTEM)]
     pub nodes: Option<usize>,
-    /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes [default: 2 per node, at
-    /// least 6]
+    /// A fixed number of workers, for programs. Files and the command line set `workers`.
     #[arg(skip)]
+    #[serde(skip)]
     pub concurrency: Option<usize>,
     /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes; 3n means 3 for each node
     /// [default: 2n, at least 6]
     #[arg(id = "concurrency", long = "concurrency", value_name = "C", help_heading = heading::LOAD, display_order = 7)]
-    #[serde(skip)]
+    #[serde(rename = "concurrency")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<super::workers::WrittenWorkers>"))]
     pub workers: Option<Workers>,
     /// Number of keys (registers, locks, …) in use at a time, at most 100000 [default: depends on the workload]
     #[arg(long, value_name = "K", help_heading = heading::LOAD, display_order = 8)]

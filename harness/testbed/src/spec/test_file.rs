@@ -14,6 +14,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::options::{TestSpec, default_concurrency};
+use super::workers::Workers;
 
 /// A test as its file describes it.
 #[derive(Clone, Debug)]
@@ -30,7 +31,7 @@ struct SystemDefaults {
     client: Option<Vec<String>>,
     workload: Option<String>,
     nodes: Option<usize>,
-    concurrency: Option<usize>,
+    concurrency: Option<Workers>,
 }
 
 impl From<TestSpec> for TestFile {
@@ -70,8 +71,9 @@ impl TestFile {
         let fault_set = FaultSet::of_test_file(text).map_err(|error| invalid(&error))?;
 
         let read = system::read(FileKind::Test, text, &Origin::inline(folder), |test| {
-            // The client becomes a part of the system below.
+            // The client becomes a part of the system below, and the number of workers may depend on that of the nodes.
             test.remove("client");
+            test.remove("concurrency");
             if fault_set.is_some() {
                 test.remove("faults");
             }
@@ -119,9 +121,8 @@ impl TestFile {
             spec.workload = spec.system.usual_workload();
         }
 
-        if written.concurrency.is_none() {
-            spec.concurrency = default_concurrency(spec.nodes);
-        }
+        spec.concurrency =
+            written.concurrency.map_or(default_concurrency(spec.nodes), |workers| workers.count(spec.nodes));
 
         let mut file = TestFile { spec, fault_set };
         file.choose_faults(BackendKind::Processes);

@@ -1,14 +1,37 @@
-//! A number of workers as the command line has it.
+//! A number of workers as users write it.
 
 use std::str::FromStr;
 
+use serde::Deserialize;
+
 /// A number of workers, which may depend on the size of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "WrittenWorkers")]
 pub enum Workers {
     /// So many in all: `10`.
     Total(usize),
     /// So many for each node, as Jepsen writes it: `2n`.
     PerNode(usize),
+}
+
+/// A number such as 10, or a text such as "2n" for two workers per node.
+#[derive(Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(untagged, expecting = "`concurrency` is a number of workers such as 10, or \"2n\" for two per node")]
+pub(super) enum WrittenWorkers {
+    Number(usize),
+    Text(String),
+}
+
+impl TryFrom<WrittenWorkers> for Workers {
+    type Error = &'static str;
+
+    fn try_from(written: WrittenWorkers) -> Result<Workers, Self::Error> {
+        match written {
+            WrittenWorkers::Number(count) => Ok(Workers::Total(count)),
+            WrittenWorkers::Text(text) => text.parse(),
+        }
+    }
 }
 
 impl Workers {

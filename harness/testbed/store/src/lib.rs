@@ -74,9 +74,9 @@ impl RunFolder {
         } else if let Some(run) = path.parent().filter(|parent| is_run(parent) && path.is_file()) {
             format!("it is a file of one (try {})", run.display())
         } else if path.exists() {
-            "it has no test.toml (try store/<test>/latest)".to_owned()
+            format!("it has no test.toml (try {})", runs_like(path))
         } else {
-            "it does not exist (try store/<test>/latest)".to_owned()
+            format!("it does not exist (try {})", runs_like(path))
         };
         anyhow::bail!("{} is not a run's folder: {why}", path.display())
     }
@@ -225,9 +225,12 @@ pub fn try_writing(file: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Asks whether a file was meant that lies beside this missing one, and has a similar name; empty if there is none.
+/// Asks whether a file was meant that lies beside this missing one, and has a similar name. Returns an empty text if there
+/// is none, or if nothing is missing.
 pub fn did_you_mean_file(missing: &Path) -> String {
-    let Some(wanted) = missing.file_name().and_then(|name| name.to_str()) else { return String::new() };
+    let wanted = missing.file_name().and_then(|name| name.to_str()).filter(|_| !missing.exists());
+    let Some(wanted) = wanted else { return String::new() };
+
     let entries = fs::read_dir(missing.with_file_name(".")).into_iter().flatten().flatten();
     let files = entries.filter(|entry| entry.path().is_file());
     let names: Vec<String> = files.filter_map(|entry| entry.file_name().into_string().ok()).collect();
@@ -299,6 +302,27 @@ fn timestamped_name(time: Timestamp, attempt: u32) -> String {
 
 fn advice(place: &Path) -> String {
     format!("cannot write the store below {}: choose another folder with --store DIR", place.display())
+}
+
+/// Names the last runs in the usual store that a wrong path may have meant, such as `store/zab-lock/latest` for `zab`.
+fn runs_like(wrong: &Path) -> String {
+    const MAX_NAMED: usize = 3;
+
+    let store = Path::new("store");
+    let entries = fs::read_dir(store).into_iter().flatten().flatten();
+    let mut families: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    families.retain(|family| store.join(family).join("latest").exists());
+    families.sort();
+
+    let words = wrong.iter().filter_map(|word| word.to_str());
+    let mut meant: Vec<&str> =
+        words.flat_map(|word| bundled::similar(word, families.iter().map(String::as_str))).collect();
+    if meant.is_empty() {
+        meant.extend(families.iter().map(String::as_str));
+    }
+
+    let paths: Vec<String> = meant.iter().take(MAX_NAMED).map(|family| format!("store/{family}/latest")).collect();
+    if paths.is_empty() { "store/<test>/latest".to_owned() } else { paths.join(" or ") }
 }
 
 /// The longest name of a folder on Linux. A longer file is no former link, and is not read.

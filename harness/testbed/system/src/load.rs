@@ -62,7 +62,7 @@ impl System {
         }
 
         let text = fs::read_to_string(file).map_err(|error| {
-            let meant = if file.exists() { String::new() } else { did_you_mean_file(file) };
+            let meant = did_you_mean_file(file);
             SystemError::Unreadable { file: file.to_owned(), cause: format!("{error}{meant}") }
         })?;
         System::parse_from(file, &text, origin)

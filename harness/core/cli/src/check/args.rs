@@ -317,7 +317,10 @@ impl CheckArgs {
 
 fn parse_checker(name: &str) -> Result<Checker, String> {
     name.parse().map_err(|error: String| {
-        error + &bundled::did_you_mean(&bundled::similar(name, Checker::all().map(Checker::name)))
+        let meant = bundled::did_you_mean(&bundled::similar(name, Checker::all().map(Checker::name)));
+
+        // The list of all names is long, and would hide a suggestion at its end.
+        error.replacen("; ", &format!("{meant}; "), 1)
     })
 }
 

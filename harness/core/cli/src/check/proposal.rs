@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_checkers::history::log::{Field, Mapping, Survey};
+use grudge_checkers::history::log::{Field, LogFile, Mapping, Survey};
 use grudge_checkers::log_check;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::names::{shortened, value_name};
@@ -19,9 +19,16 @@ const MAX_REASON_CHARS: usize = 300;
 const NO_LOG: &str = "\nA log needs names for its columns, from a first row or from `line` in a mapping, and the result of \
                       each read. Logs of statements have no results, such as PostgreSQL's csvlog and Redis' MONITOR.";
 
+const PYTHON: &str = "\nThe file begins with a dictionary as Python prints it. JSON has double quotes: write each line with \
+                      `json.dumps`.";
+
 pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
     if task.args.mapping.is_some() || task.args.preset.is_some() {
         return String::new();
+    }
+
+    if has_python_dictionaries(&task.inputs[file]) {
+        return PYTHON.to_owned();
     }
 
     let survey = task.survey(file);
@@ -46,6 +53,12 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
         Err(reason) => format!("This mapping does not fit yet ({})", escaped(&shortened(&reason, MAX_REASON_CHARS))),
     };
     format!("{by_preset}\n{sentence}. Correct it, save it, and name the file with --mapping:\n\n{toml}")
+}
+
+fn has_python_dictionaries(file: &dyn LogFile) -> bool {
+    let mut beginning = [0; 3];
+    let is_read = file.open().and_then(|mut content| content.read_exact(&mut beginning)).is_ok();
+    is_read && matches!(beginning, [b'{', b'\'', _] | [b'[', b'{', b'\''])
 }
 
 /// What a mapping makes of the files of a history.

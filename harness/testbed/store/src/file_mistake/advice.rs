@@ -52,16 +52,22 @@ impl<'t> Place<'t> {
         }
 
         let spelling = self.key.to_lowercase();
-        let has_meaning = |key: &&Key<'_>| {
-            // A description begins with what its key is: "The duration of a random fault".
-            let subject = key.meaning.trim_start_matches("The ").split(' ').next().unwrap_or_default();
-            let text = format!("{} {subject}", key.name).to_lowercase();
+        let is_named_by = |key: &Key<'_>, subject: Option<&str>| {
+            let text = format!("{} {}", key.name, subject.unwrap_or_default()).to_lowercase();
             let words: Vec<&str> = text.split(|c: char| !c.is_alphanumeric()).collect();
             spelling.split(['-', '_']).all(|word| words.contains(&word))
         };
 
+        // A description begins with what its key is: "The duration of a random fault". Its first word says most.
+        let by_first_word = |key: &&Key<'_>| is_named_by(key, key.meaning.trim_start_matches("The ").split(' ').next());
+        let by_first_clause = |key: &&Key<'_>| is_named_by(key, key.meaning.split([',', ';', '.']).next());
+
+        let mut meant: Vec<&Key<'_>> = keys.iter().filter(by_first_word).collect();
+        if meant.is_empty() {
+            meant.extend(keys.iter().filter(by_first_clause));
+        }
+
         // The shorter a description is, the more it is about these words.
-        let mut meant: Vec<&Key<'_>> = keys.iter().filter(has_meaning).collect();
         meant.sort_by_key(|key| key.meaning.len());
         meant.iter().take(MAX_SUGGESTED).map(|key| format!("perhaps `{}`: {}", key.name, key.meaning)).collect()
     }

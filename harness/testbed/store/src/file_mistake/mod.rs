@@ -79,6 +79,12 @@ fn described(error: &toml::de::Error, text: &str, guesses_example: bool) -> Stri
         sentence = format!("there can be several of this table, so each begins with [{header}]");
     }
 
+    if let Some(name) = value.strip_prefix("[[").and_then(|rest| rest.split("]]").next())
+        && is_about_form(error.message())
+    {
+        sentence += &format!("\n[[{name}]] begins an entry of a list; a single table begins with [{name}]");
+    }
+
     // Only a delimiter can follow the end of a text.
     let next = text.get(before.len()..).and_then(|rest| rest.chars().next());
     if before.ends_with('"') && next.is_some_and(|next| !next.is_whitespace() && !"\",]}#=".contains(next)) {
@@ -106,14 +112,8 @@ pub fn unknown_key(message: &str) -> Option<&str> {
 const UNKNOWN_KEY: &str = "unknown field `";
 
 fn reworded(message: &str, written: Option<Written<'_>>) -> String {
-    if let Some((key, known)) = message.strip_prefix(UNKNOWN_KEY).and_then(|rest| rest.split_once("`, ")) {
-        // A suite keeps the options of its tests apart from its own keys.
-        let options = if known.contains("`set`") {
-            "options of tests stand in `set`, as in set = { nodes = 3 }, and "
-        } else {
-            ""
-        };
-        return format!("unknown key `{key}`{}", alternatives(key, known, &format!("{options}the keys here are")));
+    if let Some((key, (_, known))) = unknown_key(message).zip(message.split_once("`, ")) {
+        return format!("unknown key `{key}`{}", alternatives(key, known, "the keys here are"));
     }
     if let Some((word, known)) = message.strip_prefix("unknown variant `").and_then(|rest| rest.split_once("`, ")) {
         return format!("unknown word `{word}`{}", alternatives(word, known, "the choices are"));

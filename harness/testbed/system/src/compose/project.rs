@@ -117,7 +117,9 @@ impl Project {
         match self.resources[kind].get(&text) {
             Some(declaration) => Ok(declaration.clone()),
             None if kind == "networks" && text == "default" => Ok(name.with_scalar(())),
-            None => Err(name.error(format!("`{text}` is not among the `{kind}` at the top of the file"))),
+            None => Err(name.error(format!(
+                "`{text}` is not among the `{kind}` at the top of the file; declare it there, as in `{kind}: {{ {text}: {{}} }}`"
+            ))),
         }
     }
 }

@@ -120,7 +120,9 @@ impl ComposeService {
                 RestartPolicy::OnFailure
             }
             Some(other) => {
-                return Err(restart.as_ref().unwrap_or(keys).error(format!("`{other}` is no restart policy")));
+                let sentence =
+                    format!("`{other}` is no restart policy; there are no, always, on-failure and unless-stopped");
+                return Err(restart.as_ref().unwrap_or(keys).error(sentence));
             }
         });
         Ok(())
@@ -128,10 +130,15 @@ impl ComposeService {
 
     fn read_dependencies(&mut self, keys: &mut Node, project: &mut Project) -> Result<(), String> {
         if let Some(one) = keys.get("depends_on").filter(|node| node.is_scalar() && !node.is_null()) {
+            one.refuse_glued_dash()?;
             return Err(one.error(format!("`depends_on` must be a list: [{}]", one.text()?)));
         }
 
         for (name, mut options) in keys.take_entries("depends_on")? {
+            if options.is_scalar() && !options.is_null() {
+                return Err(options.error(format!("write it as `{name}: {{ condition: {} }}`", options.text()?)));
+            }
+
             let condition = options.take_text("condition")?;
             let is_required = options.take_flag("required")?.unwrap_or(true);
             project.notes.finish("depends_on", &options)?;
@@ -147,7 +154,10 @@ impl ComposeService {
                     self.role.after.push(role_name(&name));
                     self.awaited_jobs.push(name);
                 }
-                Some(other) => return Err(options.error(format!("`{other}` is no condition of `depends_on`"))),
+                Some(other) => {
+                    let known = "service_started, service_healthy and service_completed_successfully";
+                    return Err(options.error(format!("`{other}` is no condition of `depends_on`; there are {known}")));
+                }
             }
         }
 

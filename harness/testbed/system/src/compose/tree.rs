@@ -124,8 +124,20 @@ impl Node {
         }
     }
 
+    /// Refuses a text that was meant as a list: YAML takes `-item` for one word.
+    pub(super) fn refuse_glued_dash(&self) -> Result<(), String> {
+        match &self.content {
+            Content::Scalar(Value::String(text)) if text.starts_with('-') => {
+                Err(self.error("each item of a list needs a space after its `-`"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the entries of a mapping. Null has none.
     pub(super) fn entries(&self) -> Result<&[(String, Node)], String> {
+        self.refuse_glued_dash()?;
+
         match &self.content {
             Content::Map(entries) => Ok(entries),
             Content::Scalar(Value::Null) => Ok(&[]),
@@ -181,7 +193,9 @@ impl Node {
     }
 
     pub(super) fn take_items(&mut self, key: &str) -> Result<Vec<Node>, String> {
-        Ok(self.take(key)?.map(Node::into_items).unwrap_or_default())
+        let Some(node) = self.take(key)? else { return Ok(Vec::new()) };
+        node.refuse_glued_dash()?;
+        Ok(node.into_items())
     }
 
     pub(super) fn take_texts(&mut self, key: &str) -> Result<Vec<String>, String> {

@@ -13,6 +13,10 @@ const MAX_DEPTH: usize = 64;
 /// The most memory of a file's values. Aliases of aliases would otherwise grow exponentially.
 const MAX_BYTES: usize = 32 << 20;
 
+/// The rules that most mistakes break. A parser notices them only where it can no longer go on.
+const SYNTAX: &str = "look at this line and the one before: keys of one level are indented alike, with spaces; a key has \
+                      `: ` after it; quotes and brackets are closed; and a text with `: ` in it stands in quotes";
+
 /// Parses all documents of a text.
 pub(super) fn documents(text: &str, source: Rc<Source>) -> Result<Vec<Node>, String> {
     let place = Node {
@@ -78,7 +82,7 @@ impl<'a> Builder<'a> {
         for parsed in &mut self.parser {
             self.place.line = parsed.as_ref().map_or_else(|error| error.marker().line(), |(_, span)| span.start.line());
 
-            let (event, _) = parsed.map_err(|error| self.place.error(error.info()))?;
+            let (event, _) = parsed.map_err(|error| self.place.error(format!("{}\n{SYNTAX}", error.info())))?;
             if event.is_node() || matches!(event, Event::SequenceEnd { .. } | Event::MappingEnd { .. }) {
                 return Ok(Some(event));
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
-use grudge_reports::bug_report::{self, Account, Detail};
+use grudge_reports::bug_report::{self, Account};
 use grudge_reports::html::layout::{self, LinkedPart, badge, figure, folding, table};
 use grudge_reports::html::text::sentence;
 use grudge_reports::plot;
@@ -52,7 +52,7 @@ impl StoredSearch {
     fn defect(&self, defect: &ShownDefect<'_>) -> Markup {
         let record = defect.record;
         let folder = self.folder.join(&defect.run);
-        let account = defect.results.as_ref().and_then(|results| Account::of(results, &folder, Detail::BRIEF[0]));
+        let account = defect.results.as_ref().and_then(|results| Account::of(results, &folder, |_| true));
         let explanation = record.explanation();
 
         html! {
