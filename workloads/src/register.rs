@@ -121,8 +121,8 @@ fn unreadable_answers(history: &History) -> Option<String> {
     let mut unreadable = history.events.iter().filter(unreadable);
     let first = unreadable.next()?;
     Some(format!(
-        "{} reads got an answer that is neither a value nor nothing, the first at event {}: a list `absent` or `failed` \
-         of the system's `read` can say what it means",
+        "{} reads got an answer that is neither a value nor nothing, the first at event {}: in the system's `read`, \
+         `value = \"/field\"` takes the value out of JSON, and a list `absent` or `failed` says what other answers mean",
         1 + unreadable.count(),
         first.index
     ))

@@ -36,7 +36,8 @@ impl Purpose {
 
         let table: toml::Table = std::fs::read_to_string(path).ok()?.parse().ok()?;
         let has_any = |keys: &[&str]| keys.iter().any(|key| table.contains_key(*key));
-        match (has_any(&["system", "like", "command", "image", "client-port"]), has_any(&["test", "matrix"])) {
+        let has_tests = table.contains_key("matrix") || table.get("test").is_some_and(toml::Value::is_array);
+        match (has_any(&["system", "like", "command", "image", "client-port"]), has_tests) {
             (true, false) => Some(Purpose::Test),
             (false, true) => Some(Purpose::Suite),
             _ => None,

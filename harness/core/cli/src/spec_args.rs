@@ -306,7 +306,9 @@ impl RequestedTest {
             false => text.parse().map_err(|error| invalid(&file_mistake::of_toml(&error, &text)))?,
         };
 
-        if !keys.contains_key("system") {
+        // The message about a test says best what to do with a table around all its keys.
+        let has_wrapped_test = !keys.contains_key("name") && keys.values().any(|table| table.get("system").is_some());
+        if !keys.contains_key("system") && !has_wrapped_test {
             if !keys.contains_key("name") && ["script", "faults", "time"].iter().any(|key| keys.contains_key(*key)) {
                 return Err(invalid(&r#"a test must name its system before its first table, as in: system = "raft""#));
             }
@@ -328,6 +330,14 @@ impl RequestedTest {
     fn check_name(word: &str) -> Result<(), Failure> {
         if System::named(word).is_ok() {
             return Ok(());
+        }
+
+        if Path::new(word).is_file() {
+            let program = grudge_testbed::console::program::name();
+            return Err(Failure::BadArguments(format!(
+                "`{word}` does not describe a system: that takes a file of TOML or Compose. For a server, \
+                 `{program} init my.toml -- COMMAND` writes one"
+            )));
         }
 
         let meant_file = did_you_mean_file(Path::new(word));

@@ -56,8 +56,9 @@ pub(super) fn message(error: &clap::Error, grudge: &Command, args: &[OsString]) 
         ErrorKind::UnknownArgument => match context(ContextKind::InvalidArg)? {
             word if word.starts_with('-') => of_option(word, command?, grudge),
             word => of_second_command(word, command?, grudge, args)
-                .or_else(|| of_further_value(word, command?, args))
+                .or_else(|| of_further_item(word, command?, args))
                 .or_else(|| of_program(word, command?))
+                .or_else(|| of_further_value(word, command?, args))
                 .or_else(|| of_further_argument(word, command?)),
         },
         ErrorKind::InvalidSubcommand | ErrorKind::ArgumentConflict
@@ -125,21 +126,29 @@ fn of_further_argument(word: &str, command: &Command) -> Option<String> {
     (!lines.is_empty()).then(|| format!("unexpected argument '{word}'; {advice}"))
 }
 
-/// Explains a word that follows the value of an option, and was probably meant as another one.
-fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<String> {
+/// Returns the option and its value that a word follows.
+fn option_before<'a>(word: &str, command: &'a Command, args: &'a [OsString]) -> Option<(&'a Arg, &'a str)> {
     let [name, value, _] = args.windows(3).find(|words| words[2] == word)? else { return None };
     let name = name.to_str()?.strip_prefix("--")?;
-    let option = command.get_arguments().find(|option| option.get_long() == Some(name))?;
-    if !option.get_action().takes_values() {
-        return None;
-    }
 
-    let value = value.to_str()?.trim_end_matches(',');
+    let option = command.get_arguments().find(|option| option.get_long() == Some(name))?;
+    option.get_action().takes_values().then_some((option, value.to_str()?))
+}
+
+/// Explains a word that follows a list, and was probably meant as a part of it.
+fn of_further_item(word: &str, command: &Command, args: &[OsString]) -> Option<String> {
+    let (option, value) = option_before(word, command, args)?;
     let is_list = option.get_value_names().unwrap_or_default().iter().any(|name| name.contains(','));
-    Some(match is_list {
-        true => format!("unexpected argument '{word}'; a list has commas and no spaces: --{name} {value},{word}"),
-        false => format!("unexpected argument '{word}'; --{name} takes one value, which needs quotes if it has spaces"),
-    })
+
+    let list = format!("--{} {},{word}", option.get_long()?, value.trim_end_matches(','));
+    is_list.then(|| format!("unexpected argument '{word}'; a list has commas and no spaces: {list}"))
+}
+
+/// Explains a word that follows the value of any other option.
+fn of_further_value(word: &str, command: &Command, args: &[OsString]) -> Option<String> {
+    let (option, _) = option_before(word, command, args)?;
+    let name = option.get_long()?;
+    Some(format!("unexpected argument '{word}'; --{name} takes one value, which needs quotes if it has spaces"))
 }
 
 /// Explains a word that was probably meant as the beginning of a program's command line.

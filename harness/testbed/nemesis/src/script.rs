@@ -54,7 +54,7 @@ pub struct Step {
     #[serde(deserialize_with = "spellings::fault")]
     #[cfg_attr(feature = "schema", schemars(with = "schema::Either<String, Fault>"))]
     pub fault: Fault,
-    /// How long the fault lasts (default: to the end of the run).
+    /// The duration of the fault (default: to the end of the run).
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub hold: Option<Duration>,

@@ -95,7 +95,7 @@ impl System {
 
             Some(format!(
                 "The node has got `{{{name}}}` as it is. Placeholders are spelt as {{data}}, {{ip}} or {{peer-id}}, and \
-                 none is replaced in the keys of Compose itself."
+                 in a Compose file they are replaced only in keys under `x-grudge`, such as a service's `command` there."
             ))
         })
     }

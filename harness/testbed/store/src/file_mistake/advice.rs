@@ -81,6 +81,7 @@ impl<'t> Place<'t> {
         let having = outer.chain(inner).filter(|path| schema.keys(path).iter().any(|key| key.name == spelling));
         let places = having.take(MAX_SUGGESTED).map(|path| match path.as_slice() {
             [] => "before the first table".to_owned(),
+            [.., table] if path.len() > self.tables.len() => format!("in `{table} = {{ {spelling} = … }}`"),
             path => format!("in `{}`", path.join(".")),
         });
 

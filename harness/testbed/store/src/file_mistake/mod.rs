@@ -262,7 +262,7 @@ mod tests {
         let table = [
             (FileKind::Test, "duration = '5s'", "perhaps `time`: Duration of the main phase."),
             (FileKind::System, "[system]\nname = 'kv'", "write `name` without `system` around"),
-            (FileKind::System, "not_leader = []", "`not-leader` can stand in `http`"),
+            (FileKind::System, "not_leader = []", "`not-leader` can stand in `http = {"),
         ];
 
         for (kind, text, advice) in table {

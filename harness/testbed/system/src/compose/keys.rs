@@ -91,6 +91,10 @@ impl Notes {
 fn alternatives(key: &str, table: &Node) -> String {
     let unused = BTreeSet::from_iter(table.absent_keys.iter().map(String::as_str));
 
+    if key == "replicas" && unused.contains("deploy") {
+        return "; it belongs under `deploy`".to_owned();
+    }
+
     let near = similar(key, unused.iter().copied());
     if !near.is_empty() || unused.is_empty() {
         return did_you_mean(&near);
