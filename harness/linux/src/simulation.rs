@@ -28,6 +28,9 @@ pub const PRCTL_OPTION: i32 = 0x4752_4447;
 /// The environment variable that keeps OpenSSL and its forks from the processor's own random numbers (OPENSSL_ia32cap(3)).
 pub const WITHOUT_RDRAND: (&str, &str) = ("OPENSSL_ia32cap", "~0x4000000000000000:~0x40000");
 
+/// The one that keeps the sanitizers from looking for leaks. They would do so by ptrace(2), which the world uses itself.
+pub const WITHOUT_LEAK_CHECK: (&str, &str) = ("LSAN_OPTIONS", "detect_leaks=0");
+
 /// The longest answer in bytes.
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
@@ -94,8 +97,10 @@ pub enum Request {
 /// with them. If one gives up instead, the fault may be the world's.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Handicaps {
-    /// The first call that it has refused.
+    /// The first call that it has refused, and that may have made a program give up.
     pub refusal: Option<String>,
+    /// All calls and options that it has refused or ignored.
+    pub limitations: Option<String>,
     /// The first thread that it has slowed down by seconds. It cannot tell a loop that never ends from long work.
     pub slowdown: Option<String>,
 }

@@ -53,7 +53,10 @@ pub struct WorldRecord {
     pub processors: u32,
     /// Set if programs could not learn that the processor has instructions for random numbers.
     pub traps_cpuid: bool,
-    /// The first call that the world has refused, although Linux would have made it.
+    /// Each call or option that the world has refused or ignored, as a sentence.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limitations: Vec<String>,
+    /// The first of them that may have made a program give up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
     /// The first thread that the world has slowed down by seconds, since it hardly waited.

@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::net::Host;
 use crate::net::interfaces::{self, Interface};
+use crate::settings::Settings;
 
 /// The memory that every machine claims to have, and the part of it that is free.
 pub(crate) const MEMORY_BYTES: u64 = 8 << 30;
@@ -18,8 +19,7 @@ pub(crate) const FREE_MEMORY_BYTES: u64 = 6 << 30;
 /// The numbers of processors of which a seed draws one. Runtimes start more threads for more, and those cost stops.
 const PROCESSORS: [u32; 4] = [1, 1, 1, 2];
 
-/// The delays of short sleeps of which a seed draws one, in microseconds. Go's monitor thread sleeps for 20 µs at a
-/// time, and with the kernel's usual slack it makes a third of all calls.
+/// The delays of [Go's monitor](crate::process::Monitor) of which a seed draws one, in microseconds.
 const SLACKS: [u64; 8] = [500, 2_000, 5_000, 5_000, 10_000, 10_000, 10_000, 10_000];
 
 /// A purpose of random choices. Each has its own stream, so that more draws for one never change those of another.
@@ -68,9 +68,12 @@ struct Machine {
 }
 
 impl Machines {
-    pub(crate) fn new(nodes: usize, seed: u64) -> Machines {
+    pub(crate) fn new(settings: &Settings) -> Machines {
+        let Settings { nodes, seed, .. } = *settings;
+
         let mut rng = Stream::Hardware.of(seed);
-        let processors = *PROCESSORS.choose(&mut rng).expect("there are choices");
+        let drawn = *PROCESSORS.choose(&mut rng).expect("there are choices");
+        let processors = settings.processors.unwrap_or(drawn).clamp(1, u64::BITS);
         let slack = Duration::from_micros(*SLACKS.choose(&mut rng).expect("there are choices"));
 
         let all = (0..nodes + 2).map(|index| Machine { random: Stream::Random(MachineId(index)).of(seed), threads: 0 });
@@ -123,7 +126,7 @@ impl Machines {
         if self.is_harness(machine) { 1 } else { self.processors }
     }
 
-    /// Returns the time by which a short sleep is late.
+    /// Returns the time by which a short sleep of Go's monitor is late.
     pub(crate) fn slack(&self) -> Duration {
         self.slack
     }

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::arch::CallRegisters;
 use crate::halt::{Halt, Place};
+use crate::limitations::{Limitation, Limitations, name_limitations};
 use crate::machine::MachineId;
 use crate::process::Thread;
 use crate::settings::Settings;
@@ -41,8 +42,12 @@ pub struct Record {
     pub inputs: BTreeMap<PathBuf, Input>,
     /// The first difference from [`Settings::expected`].
     pub divergence: Option<Divergence>,
-    /// The first call that has failed here, and that any Linux would have made.
-    pub refusal: Option<Refusal>,
+    /// The calls and options that were not treated as on Linux.
+    pub limitations: Vec<Limitation>,
+    /// The first of them that may have made a program give up.
+    pub refusal: Option<Limitation>,
+    /// The time of the history at which a process of a node has last ended by itself.
+    pub last_exit: Option<Duration>,
     /// The first thread that has lost seconds because it was taken for one that polls.
     pub slowdown: Option<Place>,
 }
@@ -57,19 +62,6 @@ impl Record {
 
 fn describe_slowdown(place: &Place) -> String {
     format!("the simulation has slowed down {place}, as it hardly waited")
-}
-
-/// A call that the world has refused in the hope that its program can do without it.
-#[derive(Clone, Debug)]
-pub struct Refusal {
-    what: String,
-    place: Place,
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the simulation has refused {} to {}", self.what, self.place)
-    }
 }
 
 /// The state of a file that a run depends on.
@@ -110,7 +102,8 @@ pub(crate) struct Recorder {
     digests: Option<BufWriter<File>>,
     expected: Option<BufReader<File>>,
     divergence: Option<Divergence>,
-    refusal: Option<Refusal>,
+    pub limitations: Limitations,
+    last_exit: Option<Duration>,
     slowdown: Option<Place>,
     trace: Option<(Range<Duration>, BufWriter<File>)>,
     /// The first error of a file.
@@ -128,7 +121,8 @@ impl Recorder {
             digests: settings.digests.take().map(BufWriter::new),
             expected: settings.expected.take().map(BufReader::new),
             divergence: None,
-            refusal: None,
+            limitations: Limitations::default(),
+            last_exit: None,
             slowdown: None,
             trace: settings.trace.take().map(|trace| (trace.times, BufWriter::new(trace.file))),
             error: None,
@@ -191,13 +185,8 @@ impl Recorder {
         self.divergence.as_ref()
     }
 
-    pub(crate) fn has_refusal(&self) -> bool {
-        self.refusal.is_some()
-    }
-
-    /// Records a call that has failed, and that Linux would have made, unless an earlier one has.
-    pub(crate) fn note_refusal(&mut self, what: String, place: Place) {
-        self.refusal.get_or_insert(Refusal { what, place });
+    pub(crate) fn note_exit(&mut self, time: Option<Duration>) {
+        self.last_exit = time;
     }
 
     pub(crate) fn has_slowdown(&self) -> bool {
@@ -211,8 +200,11 @@ impl Recorder {
 
     /// Returns the ways in which programs have been treated worse than on Linux so far.
     pub(crate) fn handicaps(&self) -> Handicaps {
-        let refusal = self.refusal.as_ref().map(ToString::to_string);
-        Handicaps { refusal, slowdown: self.slowdown.as_ref().map(describe_slowdown) }
+        Handicaps {
+            refusal: self.limitations.suspect().map(ToString::to_string),
+            limitations: name_limitations(&self.limitations.all()),
+            slowdown: self.slowdown.as_ref().map(describe_slowdown),
+        }
     }
 
     /// Returns true if the calls at this time of the history are listed.
@@ -251,7 +243,9 @@ impl Recorder {
             traps_cpuid,
             inputs: std::mem::take(&mut self.inputs),
             divergence: self.divergence.clone(),
-            refusal: self.refusal.clone(),
+            limitations: self.limitations.all(),
+            refusal: self.limitations.suspect().cloned(),
+            last_exit: self.last_exit,
             slowdown: self.slowdown.clone(),
         })
     }

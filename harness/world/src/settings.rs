@@ -12,6 +12,8 @@ pub struct Settings {
     pub seed: u64,
     /// The number of nodes.
     pub nodes: usize,
+    /// The number of processors of each machine, at most 64; the seed chooses one or two if absent.
+    pub processors: Option<u32>,
     /// The time of day at the beginning, since 1970.
     pub epoch: Duration,
     /// The folder with the files of this run. They count as written at the beginning, and are no inputs.
@@ -48,6 +50,7 @@ impl Settings {
         Settings {
             seed,
             nodes,
+            processors: None,
             epoch: Settings::USUAL_EPOCH,
             folder,
             spin_limit: Duration::from_secs(20),

@@ -37,6 +37,8 @@ struct Timer {
     interval: Duration,
     /// The expirations since it was set or read.
     expirations: u64,
+    /// Those that have come while its last signal was still queued.
+    overruns: u32,
     entry: Option<Entry>,
 }
 
@@ -63,8 +65,16 @@ impl Timers {
         self.last_id += 1;
         let id = TimerId(self.last_id);
 
-        let timer =
-            Timer { machine, clock, effect, deadline: None, interval: Duration::ZERO, expirations: 0, entry: None };
+        let timer = Timer {
+            machine,
+            clock,
+            effect,
+            deadline: None,
+            interval: Duration::ZERO,
+            expirations: 0,
+            overruns: 0,
+            entry: None,
+        };
         self.all.insert(id, timer);
         id
     }
@@ -192,6 +202,16 @@ impl Timers {
         timer.deadline = if interval == 0 { None } else { Some(next) };
         timer.plan(scheduler, timeline, id, MIN_INTERVAL);
         timer.effect
+    }
+
+    /// Counts an expiration that sends no signal, or else begins the count for a new signal (timer_getoverrun(2)).
+    pub(crate) fn note_signal(&mut self, id: TimerId, is_overrun: bool) {
+        let timer = self.timer_mut(id);
+        timer.overruns = if is_overrun { timer.overruns.saturating_add(1) } else { 0 };
+    }
+
+    pub(crate) fn overruns(&self, id: TimerId) -> u32 {
+        self.all[&id].overruns
     }
 
     pub(crate) fn has_expired(&self, id: TimerId) -> bool {

@@ -30,6 +30,8 @@ pub(crate) struct Wait {
     pub source: Option<Source>,
     pub deadline: Option<Deadline>,
     pub on_signal: OnSignal,
+    /// Set if the call fails with `EINTR` when its process is stopped and continued, even without a handler (signal(7)).
+    pub ends_at_stop: bool,
     /// The signals that are blocked meanwhile; null for the thread's own mask.
     pub mask: Pointer<SignalSet>,
 }
@@ -47,7 +49,7 @@ pub(crate) enum OnSignal {
 
 impl Wait {
     pub(crate) fn until(deadline: Option<Deadline>, on_signal: OnSignal) -> Wait {
-        Wait { source: None, deadline, on_signal, mask: Pointer::NULL }
+        Wait { source: None, deadline, on_signal, ends_at_stop: false, mask: Pointer::NULL }
     }
 
     /// Returns the wait of a call that is restarted unless it has a time limit.

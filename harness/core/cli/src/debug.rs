@@ -1,6 +1,7 @@
 //! `grudge debug`: repeats a simulated run of programs up to a moment, and shows a node there.
 
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -8,11 +9,13 @@ use grudge_campaign::replay::open_run;
 use grudge_checkers::history::Event;
 use grudge_reports::{Results, terminal};
 use grudge_run::programs;
+use grudge_run::programs::command::CommandRun;
 use grudge_run::programs::order::{Inspection, Tool};
 use grudge_run::runner::history_file;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::foreground;
 use grudge_testbed::spec::{self, TestSpec};
+use grudge_testbed::store::RunFolder;
 
 /// The variables of the user that a debugger or a shell needs.
 const OF_TERMINAL: [&str; 4] = ["TERM", "COLUMNS", "LINES", "USER"];
@@ -30,10 +33,10 @@ or the shell has failed.";
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct DebugArgs {
-    /// The folder of a simulated run of programs
+    /// The folder of a simulated run of programs, or of a command
     #[arg(value_name = "RUN", value_parser = super::stored_path())]
     run: PathBuf,
-    /// The index of an event of the history, or a time such as 12.5s [default: the violation]
+    /// The index of an event of the history, or a time such as 12.5s [default: the violation, or the end of a command]
     #[arg(long, value_name = "EVENT|TIME")]
     at: Option<String>,
     /// The node [default: that of the event, or n1; with --calls, all nodes and the clients]
@@ -53,43 +56,37 @@ pub(super) struct DebugArgs {
     arguments: Vec<String>,
 }
 
-pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
-    let folder = open_run(&args.run)?;
-    let results = Results::read(&folder)?;
-    if results.environment.world.is_none() {
-        let sentence = "this run did not simulate programs; `grudge sim --programs` makes one that can be debugged";
-        return Err(Failure::BadArguments(format!("{}: {sentence}", args.run.display())));
-    }
+/// A run that can be repeated exactly.
+enum Recorded {
+    Test { folder: RunFolder, spec: Box<TestSpec>, results: Box<Results> },
+    Command(Box<CommandRun>),
+}
 
-    let spec = TestSpec::read(&folder.test())?;
+pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
+    let recorded = Recorded::open(&args.run)?;
+
     let (at, node_of_event) = match args.at.as_deref().map(|text| (text, text.parse::<u64>())) {
-        Some((_, Ok(index))) => moment_of(index, &history_file::read(&folder.history())?.events)?,
+        Some((_, Ok(index))) => moment_of(index, &recorded.events()?)?,
         Some((time, Err(_))) => {
             let time = spec::parse_duration(time).map_err(|why| Failure::BadArguments(format!("--at: {why}")))?;
             (Duration::try_from(time).map_err(|_| Failure::BadArguments("--at cannot be negative".to_owned()))?, None)
         }
         None => {
-            let moment = results.first_moment().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-            (
-                moment.ok_or_else(|| {
-                    Failure::BadArguments("this run has no violation at a known time: add --at".to_owned())
-                })?,
-                None,
-            )
+            let none = || Failure::BadArguments("this run has no violation at a known time: add --at".to_owned());
+            (recorded.telling_moment().ok_or_else(none)?, None)
         }
     };
 
-    let index_of = |name: &str| (0..spec.nodes).find(|index| name == format!("n{}", index + 1));
+    let nodes = recorded.nodes();
+    let index_of = |name: &str| (0..nodes).find(|index| name == format!("n{}", index + 1));
     let node = match &args.node {
-        Some(name) => index_of(name).ok_or_else(|| {
-            Failure::BadArguments(format!("unknown node `{name}`; the nodes are n1 to n{}", spec.nodes))
-        })?,
+        Some(name) => index_of(name)
+            .ok_or_else(|| Failure::BadArguments(format!("unknown node `{name}`; the nodes are n1 to n{nodes}")))?,
         None => node_of_event.as_deref().and_then(index_of).unwrap_or(0),
     };
 
     if let Some(length) = args.calls {
-        let calls =
-            programs::trace(&folder, &spec, at.saturating_sub(length.unsigned_abs())..at + Duration::from_nanos(1))?;
+        let calls = recorded.trace(at.saturating_sub(length.unsigned_abs())..at + Duration::from_nanos(1))?;
         let is_shown = |line: &&str| args.node.is_none() || line.split(' ').nth(1) == args.node.as_deref();
         terminal::print(&calls.lines().filter(is_shown).flat_map(|line| [line, "\n"]).collect::<String>());
         return Ok(Exit::Valid);
@@ -98,11 +95,62 @@ pub(super) fn run(args: &DebugArgs) -> Result<Exit, Failure> {
     let tool = if args.shell { Tool::Shell(args.arguments.clone()) } else { Tool::Debugger(args.arguments.clone()) };
     let environment =
         OF_TERMINAL.into_iter().filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-    let inspected =
-        programs::inspect(&folder, &spec, Inspection { at, node, process: args.process.clone(), tool, environment });
+    let inspected = recorded.inspect(Inspection { at, node, process: args.process.clone(), tool, environment });
 
     foreground::take_if_abandoned();
     inspected.map(|has_succeeded| if has_succeeded { Exit::Valid } else { Exit::Invalid })
+}
+
+impl Recorded {
+    fn open(path: &Path) -> Result<Recorded, Failure> {
+        if CommandRun::is_in(path) {
+            return Ok(Recorded::Command(Box::new(CommandRun::read(path)?)));
+        }
+
+        let folder = open_run(path)?;
+        let results = Box::new(Results::read(&folder)?);
+        if results.environment.world.is_none() {
+            let sentence = "this run did not simulate programs; `grudge sim --programs` makes one that can be debugged";
+            return Err(Failure::BadArguments(format!("{}: {sentence}", path.display())));
+        }
+        Ok(Recorded::Test { spec: Box::new(TestSpec::read(&folder.test())?), folder, results })
+    }
+
+    fn nodes(&self) -> usize {
+        match self {
+            Recorded::Test { spec, .. } => spec.nodes,
+            Recorded::Command(_) => 1,
+        }
+    }
+
+    fn events(&self) -> Result<Vec<Event>, Failure> {
+        match self {
+            Recorded::Test { folder, .. } => Ok(history_file::read(&folder.history())?.events),
+            Recorded::Command(_) => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns the time of the violation of a test, or the last moment of a command.
+    fn telling_moment(&self) -> Option<Duration> {
+        match self {
+            Recorded::Test { results, .. } => Duration::try_from_secs_f64(results.first_moment()?).ok(),
+            Recorded::Command(run) => Some(run.outcome.time),
+        }
+    }
+
+    fn trace(&self, times: Range<Duration>) -> Result<String, Failure> {
+        match self {
+            Recorded::Test { folder, spec, .. } => programs::trace(folder, spec, times),
+            Recorded::Command(run) => run.trace(times),
+        }
+    }
+
+    fn inspect(&self, inspection: Inspection) -> Result<bool, Failure> {
+        match self {
+            Recorded::Test { folder, spec, .. } => programs::inspect(folder, spec, inspection),
+            Recorded::Command(run) => run.inspect(inspection),
+        }
+    }
 }
 
 /// Returns the time of the event with this index, and its node.

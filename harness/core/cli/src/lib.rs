@@ -234,7 +234,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Test(args) => test::run(&args),
         Command::Suite(args) => suite::run(&args),
-        Command::Sim(args) => sim::run(&args),
+        Command::Sim(args) => sim::run(*args),
         Command::Explore(args) => explore::run(&args),
         Command::Maelstrom(args) => maelstrom::run(&args),
         Command::Explain(args) => explain::run(&args),

@@ -3,6 +3,7 @@
 
 use std::fmt::Display;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -62,6 +63,30 @@ pub(super) struct SpecArgs {
     /// What the positional argument names, once it has been read.
     #[arg(skip)]
     requested: OnceLock<RequestedTest>,
+}
+
+/// The options of a command that runs alone in a simulation.
+pub(super) struct CommandOptions {
+    pub seed: Option<u64>,
+    pub time: Option<jiff::SignedDuration>,
+    pub processors: Option<u32>,
+}
+
+/// Returns true if a word is the name or the file of a system or a test, and not that of a program.
+pub(super) fn names_test(word: &str) -> bool {
+    let (name, _) = Version::split_off(word);
+    let path = Path::new(name);
+
+    match is_path(word) {
+        true => path.extension().is_some_and(|it| it == "toml") || compose::is_compose_file(path) || is_toml(path),
+        false => System::named(name).is_ok() || BundledFile::find_test(path).is_some(),
+    }
+}
+
+/// Returns true for a file of any name that TOML can read, and that is not executable.
+fn is_toml(path: &Path) -> bool {
+    let is_program = path.metadata().is_ok_and(|file| file.permissions().mode() & 0o111 != 0);
+    !is_program && fs::read_to_string(path).is_ok_and(|text| text.parse::<Table>().is_ok())
 }
 
 /// The test that the arguments name.
@@ -198,6 +223,16 @@ impl SpecArgs {
             Ok(RequestedTest::Test(file)) => file.fault_set.clone(),
             _ => None,
         })
+    }
+
+    /// Returns the options that a lone command can have, unless any other is given.
+    pub(super) fn of_command(&self) -> Option<CommandOptions> {
+        let Overrides { time, processors, .. } = self.options;
+
+        let has_others = self.options != Overrides { time, processors, ..Overrides::default() };
+        let has_test =
+            self.another.is_some() || self.workload.is_some() || self.client.is_some() || !self.faults.is_empty();
+        (!has_others && !has_test && !self.without_bugs).then_some(CommandOptions { seed: self.seed, time, processors })
     }
 
     /// Returns true if the command line chooses a release.

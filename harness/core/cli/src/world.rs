@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use grudge_linux::sandbox;
 use grudge_run as run;
 use grudge_run::programs;
+use grudge_run::programs::command::{self, CommandRun};
 use grudge_run::programs::order::Order;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::store::RunFolder;
@@ -39,6 +40,9 @@ pub(super) fn guest(args: &GuestArgs) -> Result<Exit, Failure> {
         sandbox::inherit_bare();
     }
 
-    run::test_in_world(RunFolder::open(&args.run)?)?;
+    match CommandRun::is_in(&args.run) {
+        true => command::run_in_world(&args.run)?,
+        false => run::test_in_world(RunFolder::open(&args.run)?)?,
+    }
     Ok(Exit::Valid)
 }

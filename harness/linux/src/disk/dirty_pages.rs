@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 use std::time::Instant;
 
 use rand::{Rng, RngExt};
+use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::extents::{self, ExtentProperty};
+use super::reopened;
 
 /// Unit in which the kernel writes back.
 pub(super) const PAGE: u64 = 4096;
@@ -17,7 +20,7 @@ pub(super) const PAGE: u64 = 4096;
 pub(super) const SECTOR: u64 = 512;
 
 /// Durable content of a page, up to the file's end; none if it was all zeros or lay behind that end.
-type Old = Option<Box<[u8]>>;
+pub(super) type Old = Option<Box<[u8]>>;
 
 /// A file that was changed since it was last durable.
 #[derive(Debug)]
@@ -61,7 +64,7 @@ impl CrashModel {
 }
 
 impl DirtyFile {
-    /// Takes a file that is durable as it is. It must be open for reading and writing.
+    /// Takes a file that is durable as it is. It must be open for reading.
     pub(super) fn new(file: Arc<File>, now: Instant) -> io::Result<DirtyFile> {
         let length = file.metadata()?.len();
         Ok(DirtyFile {
@@ -125,6 +128,14 @@ impl DirtyFile {
         Ok(())
     }
 
+    /// Remembers the old content of a page that has changed already.
+    pub(super) fn after_change(&mut self, page: u64, old: Old) {
+        if !self.pages.contains_key(&page) {
+            let durable = self.doomed.remove(&page).unwrap_or(old);
+            self.pages.insert(page, durable);
+        }
+    }
+
     /// Reads a page that has not changed.
     fn read(&self, page: u64) -> io::Result<Old> {
         let held = self.length.saturating_sub(page * PAGE).min(PAGE);
@@ -179,6 +190,15 @@ impl DirtyFile {
         Ok(self.doomed.is_empty())
     }
 
+    /// Records that the pages with these bytes were made durable, and no others.
+    pub(super) fn range_synced(&mut self, bytes: Range<u64>) -> io::Result<()> {
+        self.pages.retain(|page, _| !(bytes.start / PAGE..bytes.end.div_ceil(PAGE)).contains(page));
+
+        // The data could not be read again if the file did not reach as far.
+        self.length = self.length.max(bytes.end.min(self.file.metadata()?.len()));
+        Ok(())
+    }
+
     /// Records a failed fsync: a loss of power takes the data that it should have saved.
     pub(super) fn sync_failed(&mut self) {
         for (page, old) in std::mem::take(&mut self.pages) {
@@ -193,7 +213,11 @@ impl DirtyFile {
 
     /// Simulates a loss of power: restores the durable content, except for pages that survive. Returns the number of
     /// changed bytes.
-    pub(super) fn lose(self, model: CrashModel, rng: &mut impl Rng) -> io::Result<u64> {
+    pub(super) fn lose(mut self, model: CrashModel, rng: &mut impl Rng) -> io::Result<u64> {
+        if !fcntl_getfl(&self.file)?.contains(OFlags::RDWR) {
+            self.file = Arc::new(File::options().read(true).write(true).open(reopened(&self.file))?);
+        }
+
         let before = self.file.metadata()?.len();
 
         // A truncation that is not durable yet may survive or not.
@@ -255,7 +279,7 @@ fn restore(file: &File, page: u64, kept: u64, end: u64, old: &[u8], known: u64) 
 }
 
 /// Reads a range; returns fewer bytes at the file's end.
-fn read_at_most(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+pub(super) fn read_at_most(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from(length).expect("a page is small")];
     let mut read = 0;
     while read < bytes.len() {

@@ -68,6 +68,7 @@ mod filesystem;
 mod gate;
 mod harness_file;
 mod layers;
+mod mapped_pages;
 mod mount;
 mod name_journal;
 mod pattern;
@@ -81,7 +82,7 @@ pub mod sync_calls;
 mod tests;
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -198,6 +199,6 @@ fn errno(error: &io::Error) -> Errno {
 }
 
 /// Returns a path to the inode that is open, whatever its name is now.
-fn reopened(place: &OwnedFd) -> PathBuf {
+fn reopened(place: &impl AsRawFd) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", place.as_raw_fd()))
 }

@@ -1,13 +1,14 @@
 //! The disk of a node in a simulated world. It has the model of the file system, and no mount: the world sees each call
 //! of the node on its files, and reports it here.
 //!
-//! Only names in the node's own folder can be lost; those in the upper layers of its overlays are durable at once. So
-//! is all that is written through mapped memory. Both make a loss of power milder than it may be, and never worse.
+//! Only names in the node's own folder can be lost; those in the upper layers of its overlays are durable at once. That
+//! makes a loss of power milder than it may be, and never worse.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
@@ -20,6 +21,7 @@ use super::damage::{self, FileCopy};
 use super::gate::{CallCounts, Watch};
 use super::harness_file::{self, TRASH};
 use super::layers::{self, MACHINE_FOLDER};
+use super::mapped_pages::{MappedFile, WHOLE_FILE};
 use super::state::{DiskState, ROOT};
 use super::{DATA, DiskCommand, DiskDefects, DiskResponse, FileCall, Moment, errno};
 
@@ -38,6 +40,10 @@ pub struct SimulatedDisk {
     /// The number of the last change of each file, by inode.
     changes: BTreeMap<u64, u64>,
     last_change: u64,
+    /// The files that can change through memory, in the order in which they were first mapped.
+    mapped: Vec<MappedFile>,
+    /// The inodes of the files that have got the last of the space since the disk is full.
+    filled: BTreeSet<u64>,
     /// Older copies of files, by the numbers of their faults.
     copies: BTreeMap<u64, Vec<FileCopy>>,
     watch: Option<Watch>,
@@ -93,6 +99,8 @@ impl SimulatedDisk {
             origin,
             changes: BTreeMap::new(),
             last_change: 0,
+            mapped: Vec::new(),
+            filled: BTreeSet::new(),
             copies: BTreeMap::new(),
             watch: None,
             held: None,
@@ -140,8 +148,31 @@ impl SimulatedDisk {
 
     /// Executes a command of the harness.
     pub fn execute(&mut self, command: DiskCommand) -> io::Result<DiskResponse> {
+        let loses_power = matches!(command, DiskCommand::Lose { .. });
+        let changes_files =
+            matches!(command, DiskCommand::Flip { .. } | DiskCommand::Damage(..) | DiskCommand::Restore(_));
+        if loses_power || changes_files || matches!(command, DiskCommand::Sync) {
+            self.collect_changes(None, WHOLE_FILE)?;
+        }
+
+        let response = self.obey(command);
+        if loses_power {
+            self.mapped.clear();
+        }
+
+        // Damage is no change of the node's, which a loss of power could undo.
+        if changes_files {
+            self.mapped.iter_mut().try_for_each(|file| file.take_changes(WHOLE_FILE).map(drop))?;
+        }
+        response
+    }
+
+    fn obey(&mut self, command: DiskCommand) -> io::Result<DiskResponse> {
         match command {
-            DiskCommand::Troubles(defects) => self.state.defects = defects,
+            DiskCommand::Troubles(defects) => {
+                self.state.defects = defects;
+                self.filled.retain(|_| defects.full);
+            }
             DiskCommand::Exempt(paths) => self.state.exempt(&paths)?,
             DiskCommand::Sync => self.state.all_synced(true)?,
             DiskCommand::Release => self.held = None,
@@ -239,13 +270,37 @@ impl SimulatedDisk {
 
     /// Reports a write that is about to be made, unless it fails here.
     pub fn before_write(&mut self, file: DiskFile, offset: u64, length: u64) -> Result<(), Errno> {
+        self.collect_changes(Some(file), offset..offset.saturating_add(length))?;
         self.state.before_write(&self.state.file(file.handle)?, offset, length)?;
         self.note_change(file.ino);
         Ok(())
     }
 
-    /// Does the same for a change of the length.
+    /// Does the same for the part that still fits of a write which a full disk has refused, and returns its length.
+    ///
+    /// What lies within the file fits. The first such write to each file also gets the space that was left, and `choose`
+    /// picks its length among those that are possible.
+    pub fn before_short_write(
+        &mut self,
+        file: DiskFile,
+        offset: u64,
+        length: u64,
+        choose: impl FnOnce(Range<u64>) -> u64,
+    ) -> Result<u64, Errno> {
+        let within = self.state.stat(file.ino)?.st_size.cast_unsigned().saturating_sub(offset);
+        let fitting = if self.filled.insert(file.ino) { choose(within..length) } else { within };
+        if fitting == 0 {
+            return Err(Errno::ENOSPC);
+        }
+
+        self.state.before_unchecked_write(&self.state.file(file.handle)?, offset, fitting)?;
+        self.note_change(file.ino);
+        Ok(fitting)
+    }
+
+    /// Reports a change of the length that is about to be made.
     pub fn before_resize(&mut self, file: DiskFile, length: u64) -> Result<(), Errno> {
+        self.collect_changes(Some(file), length..WHOLE_FILE.end)?;
         self.state.before_resize(&self.state.file(file.handle)?, length)?;
         self.note_change(file.ino);
         Ok(())
@@ -254,6 +309,7 @@ impl SimulatedDisk {
     /// Does the same for fallocate(2).
     pub fn before_allocate(&mut self, file: DiskFile, mode: i32, offset: u64, length: u64) -> Result<(), Errno> {
         let mode = FallocateFlags::from_bits(mode).ok_or(Errno::EOPNOTSUPP)?;
+        self.collect_changes(Some(file), offset..offset.saturating_add(length))?;
         self.state.before_allocate(&self.state.file(file.handle)?, mode, offset, length)?;
         self.note_change(file.ino);
         Ok(())
@@ -266,6 +322,7 @@ impl SimulatedDisk {
 
     /// Makes a file or folder durable, or else everything.
     pub fn sync(&mut self, file: Option<DiskFile>, only_data: bool) -> Result<(), Errno> {
+        self.collect_changes(file, WHOLE_FILE)?;
         let Some(DiskFile { ino, .. }) = file else { return self.state.all_synced(!self.state.defects.fsync_error) };
 
         if self.state.harness_file(ino) == Some(harness_file::HarnessFile::Slow) {
@@ -273,6 +330,58 @@ impl SimulatedDisk {
         }
         let journal = self.state.begin_sync(ino, only_data)?;
         self.state.synced(ino, journal)
+    }
+
+    // ---- mappings
+
+    /// Reports a file that can be changed through memory from now on.
+    pub fn map(&mut self, file: DiskFile) -> Result<(), Errno> {
+        if !self.mapped.iter().any(|mapped| mapped.open.ino == file.ino) {
+            self.mapped.push(MappedFile::new(self.state.file(file.handle)?).map_err(|error| errno(&error))?);
+        }
+        Ok(())
+    }
+
+    /// Returns true if any file may have changed in that way.
+    pub fn has_mappings(&self) -> bool {
+        !self.mapped.is_empty()
+    }
+
+    /// Notes the changes so far, so that they begin to age. Only these files can change any further.
+    pub fn look_at_mappings(&mut self, still_mapped: &[DiskPath]) -> Result<(), Errno> {
+        self.collect_changes(None, WHOLE_FILE)?;
+
+        let found = still_mapped.iter().filter_map(|path| fs::symlink_metadata(self.home.join(&path.0)).ok());
+        let inodes: BTreeSet<u64> = found.map(|metadata| metadata.ino()).collect();
+        self.mapped.retain(|mapped| inodes.contains(&mapped.open.ino));
+        Ok(())
+    }
+
+    /// Makes these bytes of a file durable, as msync(2) does.
+    pub fn sync_range(&mut self, file: DiskFile, bytes: Range<u64>) -> Result<(), Errno> {
+        if bytes.start == 0 && bytes.end >= self.state.stat(file.ino)?.st_size.cast_unsigned() {
+            return self.sync(Some(file), true);
+        }
+
+        self.collect_changes(Some(file), bytes.clone())?;
+        let journal = self.state.begin_sync(file.ino, true)?;
+        self.state.range_synced(file.ino, bytes, journal)
+    }
+
+    /// Finds the changes through memory in these bytes of one file or of all. From then on they count as written.
+    fn collect_changes(&mut self, only: Option<DiskFile>, bytes: Range<u64>) -> Result<(), Errno> {
+        let mut changed = Vec::new();
+
+        for mapped in self.mapped.iter_mut().filter(|mapped| only.is_none_or(|file| file.ino == mapped.open.ino)) {
+            let pages = mapped.take_changes(bytes.clone()).map_err(|error| errno(&error))?;
+            if !pages.is_empty() {
+                changed.push(mapped.open.ino);
+            }
+            pages.into_iter().try_for_each(|page| self.state.after_change(&mapped.open, page))?;
+        }
+
+        changed.into_iter().for_each(|ino| self.note_change(ino));
+        Ok(())
     }
 
     // ---- names

@@ -4,6 +4,7 @@ use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
+use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirEntryExt, FileExt, FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -21,6 +22,7 @@ use super::dirty_pages::{CrashModel, DirtyFile};
 use super::extents::{self, ExtentProperty};
 use super::harness_file::{self, HarnessFile};
 use super::layers::{MACHINE_FOLDER, WHITEOUT, path_of_node, with_whiteout};
+use super::mapped_pages::ChangedPage;
 use super::name_journal::{EntryName, NameJournal, is_folder};
 use super::{COMMIT_AFTER, DiskDefects, Loss, WRITE_BACK_AFTER, errno, reopened};
 
@@ -378,7 +380,11 @@ impl DiskState {
 
     pub(super) fn open_file(&mut self, ino: u64, write: bool) -> SysResult<u64> {
         let path = self.path(ino)?;
-        let file = OpenOptions::new().read(true).write(write).open(path).map_err(|error| errno(&error))?;
+
+        // In a simulation the node writes by itself. A file that is open for writing here could not be executed there.
+        let writes_here = write && self.simulated_time.is_none();
+        let file = OpenOptions::new().read(true).write(writes_here).open(path).map_err(|error| errno(&error))?;
+
         let handle = self.handle();
         self.files.insert(handle, OpenFile { file: Arc::new(file), ino, write });
         Ok(handle)
@@ -422,9 +428,21 @@ impl DiskState {
     /// Checks that a write can be made, and saves the durable content that it will replace.
     pub(super) fn before_write(&mut self, open: &OpenFile, offset: u64, length: u64) -> SysResult<()> {
         self.check_write(open, offset, length)?;
+        self.before_unchecked_write(open, offset, length)
+    }
 
+    /// Does the same for a write that no defect keeps from being made.
+    pub(super) fn before_unchecked_write(&mut self, open: &OpenFile, offset: u64, length: u64) -> SysResult<()> {
         let Some(dirty) = self.dirty(open)? else { return Ok(()) };
         dirty.before_write(offset, length).map_err(|error| errno(&error))
+    }
+
+    /// Records a page that has changed through a mapping.
+    pub(super) fn after_change(&mut self, open: &OpenFile, ChangedPage { page, old }: ChangedPage) -> SysResult<()> {
+        if let Some(dirty) = self.dirty(open)? {
+            dirty.after_change(page, old);
+        }
+        Ok(())
     }
 
     pub(super) fn before_resize(&mut self, open: &OpenFile, length: u64) -> SysResult<()> {
@@ -572,6 +590,16 @@ impl DiskState {
             self.write_journal()?;
         }
         self.file_synced(ino)
+    }
+
+    /// Does the same for some bytes of the file.
+    pub(super) fn range_synced(&mut self, ino: u64, bytes: Range<u64>, journal: bool) -> SysResult<()> {
+        if journal {
+            self.write_journal()?;
+        }
+
+        let Some(dirty) = self.dirty.get_mut(&ino) else { return Ok(()) };
+        dirty.range_synced(bytes).map_err(|error| errno(&error))
     }
 
     fn write_journal(&mut self) -> SysResult<()> {

@@ -39,7 +39,7 @@ use grudge_workloads::generator::{Overtime, Rhythm};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Options, Workload, WorkloadInfo};
 use jiff::SignedDuration;
-pub use options::{Overrides, Rate, TestSpec, USUAL_TIMEOUT};
+pub use options::{Overrides, Rate, TestSpec, USUAL_TIMEOUT, check_processors};
 pub use resolved::ResolvedTest;
 pub use system_file::{open_system, warn_of_mistakes};
 pub use test_file::TestFile;

@@ -36,6 +36,8 @@ use crate::finding::Finding;
 const MIN_DEFAULT_WORKERS: usize = 6;
 /// The maximum number of nodes.
 const MAX_NODES: usize = 64;
+/// The maximum number of processors of a simulated machine.
+const MAX_PROCESSORS: u32 = 64;
 /// The maximum number of workers.
 const MAX_WORKERS: usize = 10_000;
 /// The maximum number of keys: more, all in use at once, would take much memory, and no two clients would share one.
@@ -131,6 +133,9 @@ pub struct TestSpec {
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "super::workers::WrittenWorkers"))]
     pub concurrency: usize,
+    /// Number of processors of each node in a simulation of programs; the seed chooses one or two if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processors: Option<u32>,
     /// Number of keys (registers, locks) in use at a time; the workload decides if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
@@ -189,6 +194,9 @@ pub struct Overrides {
     /// Number of nodes, 1 to 64 [default: the system's own, mostly 5, or the number of hosts]
     #[arg(long, value_name = "N", value_parser = parse_nodes, help_heading = heading::SYSTEM)]
     pub nodes: Option<usize>,
+    /// Number of processors of each node in a simulation of programs, 1 to 64 [default: 1 or 2, by the seed]
+    #[arg(long, value_name = "N", help_heading = heading::SYSTEM)]
+    pub processors: Option<u32>,
     /// A fixed number of workers, for programs. Files and the command line set `workers`.
     #[arg(skip)]
     #[serde(skip)]
@@ -315,6 +323,7 @@ impl Overrides {
         // The pattern names every field, so that none can be forgotten.
         let Overrides {
             nodes,
+            processors,
             concurrency,
             workers,
             keys,
@@ -349,6 +358,7 @@ impl Overrides {
 
         spec.nodes = nodes.unwrap_or(spec.nodes);
         spec.concurrency = workers.map(|workers| workers.count(spec.nodes)).or(concurrency).unwrap_or(spec.concurrency);
+        spec.processors = processors.or(spec.processors);
         spec.keys = keys.or(spec.keys);
         spec.rate = rate.map_or(spec.rate, Rate::limit);
         spec.time = time.unwrap_or(spec.time);
@@ -446,6 +456,7 @@ impl TestSpec {
             first_leader: None,
             bugs: Vec::new(),
             nodes,
+            processors: None,
             concurrency: default_concurrency(nodes),
             keys: None,
             rate: None,
@@ -498,6 +509,8 @@ impl TestSpec {
         if !(1..=MAX_NODES).contains(&self.nodes) {
             return invalid(format!("the number of nodes must be 1 to {MAX_NODES}, not {}", self.nodes));
         }
+
+        check_processors(self.processors)?;
 
         let workers = self.concurrency;
         if !(1..=MAX_WORKERS).contains(&workers) {
@@ -595,6 +608,7 @@ impl TestSpec {
             first_leader,
             bugs,
             nodes,
+            processors,
             concurrency,
             keys,
             rate,
@@ -631,6 +645,7 @@ impl TestSpec {
         line.values("fault-gap", fault_gap);
         line.values("first-leader", first_leader);
         line.value("nodes", nodes);
+        line.values("processors", processors);
         line.value("concurrency", concurrency);
         line.values("keys", keys);
         line.value("rate", rate.map_or_else(|| "max".to_owned(), |rate| rate.to_string()));
@@ -685,6 +700,16 @@ mod defaults {
 
     pub(super) fn recovery() -> SignedDuration {
         SignedDuration::from_secs(30)
+    }
+}
+
+/// Refuses a number of processors that no simulated machine can have.
+pub fn check_processors(processors: Option<u32>) -> Result<(), Failure> {
+    match processors.filter(|count| !(1..=MAX_PROCESSORS).contains(count)) {
+        Some(count) => {
+            Err(Failure::BadArguments(format!("the number of processors must be 1 to {MAX_PROCESSORS}, not {count}")))
+        }
+        None => Ok(()),
     }
 }
 

@@ -26,6 +26,14 @@ structures! {
         name: [u8; 5],
     }
 
+    /// A `struct inotify_event`, which its name follows (inotify(7)).
+    struct InotifyEvent {
+        watch: i32,
+        mask: u32,
+        cookie: u32,
+        name_length: u32,
+    }
+
     /// A `struct statfs` up to the flags of its mount (statfs(2)).
     struct Statfs {
         kind: i64,

@@ -65,6 +65,19 @@ structures! {
         index: u32,
     }
 
+    /// A `struct rtmsg`.
+    struct Rtmsg {
+        family: u8,
+        prefix: u8,
+        source_prefix: u8,
+        service: u8,
+        table: u8,
+        protocol: u8,
+        scope: u8,
+        kind: u8,
+        flags: u32,
+    }
+
     /// A `struct rtattr`, which its value follows.
     struct Rtattr {
         length: u16,

@@ -71,6 +71,8 @@ mod tests {
         assert_eq!(offset_of!(Msghdr, control_length), offset_of!(libc::msghdr, msg_controllen));
         assert_eq!(offset_of!(Msghdr, flags), offset_of!(libc::msghdr, msg_flags));
         assert_eq!(offset_of!(Msghdr, control_length) + offset_of!(MsghdrEnd, flags), offset_of!(Msghdr, flags));
+        assert_eq!(offset_of!(TcpInfo, path_mtu), offset_of!(libc::tcp_info, tcpi_pmtu));
+        assert_eq!(offset_of!(TcpInfo, congestion_window), offset_of!(libc::tcp_info, tcpi_snd_cwnd));
         assert_eq!(offset_of!(Dirent, name), offset_of!(libc::dirent64, d_name));
         assert_eq!(offset_of!(Sysinfo, processes), offset_of!(libc::sysinfo, procs));
         assert_eq!(offset_of!(Sysinfo, memory_unit), offset_of!(libc::sysinfo, mem_unit));

@@ -63,10 +63,44 @@ structures! {
         seconds: i32,
     }
 
-    /// A `struct tcp_info` (tcp(7)).
+    /// A `struct in_pktinfo` (ip(7)).
+    struct InPktinfo {
+        interface: u32,
+        local: [u8; 4],
+        destination: [u8; 4],
+    }
+
+    /// A `struct in6_pktinfo` (ipv6(7)).
+    struct In6Pktinfo {
+        ip: [u8; 16],
+        interface: u32,
+    }
+
+    /// A `struct tcp_info` (tcp(7)). Its times are in microseconds, and its windows in segments. For a listener,
+    /// `unacknowledged` and `selectively_acknowledged` are the length and the limit of its queue.
     struct TcpInfo {
         state: u8,
-        settings: [u8; 7],
-        counters: [u64; 28],
+        congestion_state: u8,
+        retransmissions: u8,
+        settings: [u8; 5],
+        timeout: u32,
+        delay_of_acknowledgements: u32,
+        sent_segment_bytes: u32,
+        received_segment_bytes: u32,
+        unacknowledged: u32,
+        selectively_acknowledged: u32,
+        losses_and_last_times: [u32; 7],
+        path_mtu: u32,
+        receive_threshold: u32,
+        round_trip: u32,
+        round_trip_variation: u32,
+        slow_start_threshold: u32,
+        congestion_window: u32,
+        advertised_segment_bytes: u32,
+        further_counts: [u32; 4],
+        rates: [u64; 2],
+        acknowledged_bytes: u64,
+        received_bytes: u64,
+        newer_counts: [u64; 12],
     }
 }

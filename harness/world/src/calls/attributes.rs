@@ -1,20 +1,16 @@
 //! The calls that describe files and file systems, and that set the times of files.
 
-use std::rc::Rc;
-use std::time::Duration;
-
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::stat::fstat;
 
 use super::arguments::At;
-use super::names::Name;
+use super::names::look_up;
 use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{Device, Fd, Pointer, Statfs, Statx, Timespec, Timeval, Utimbuf};
 use crate::arch;
-use crate::descriptor::Table;
-use crate::storage::{Inode, Storage};
-use crate::time::{self, ClockKind};
+use crate::descriptor::{Table, path_of};
+use crate::storage::{Inode, Storage, Times};
 use crate::world::World;
 
 const BLOCK_BYTES: i64 = 4_096;
@@ -110,23 +106,25 @@ fn steady(storage: &mut Storage, call: &Call, mut stat: libc::stat, inode: &Inod
         stat = disk.attributes(stat);
     }
 
-    let Timespec { seconds, nanoseconds } = storage.inodes().modified(inode, &stat);
-    (stat.st_atime, stat.st_mtime, stat.st_ctime) = (seconds, seconds, seconds);
-    (stat.st_atime_nsec, stat.st_mtime_nsec, stat.st_ctime_nsec) = (nanoseconds, nanoseconds, nanoseconds);
+    let Times { accessed, modified, changed } = storage.inodes().times(inode, &stat);
+    Timespec { seconds: stat.st_atime, nanoseconds: stat.st_atime_nsec } = accessed;
+    Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec } = modified;
+    Timespec { seconds: stat.st_ctime, nanoseconds: stat.st_ctime_nsec } = changed;
 
     if stat.st_mode & libc::S_IFMT == libc::S_IFDIR {
         (stat.st_size, stat.st_nlink) = (BLOCK_BYTES, stat.st_nlink.min(1));
     }
-    stat.st_dev = 1;
+
+    stat.st_dev = storage.device_of(call, &stat);
     stat.st_ino = storage.number_of(call, inode);
     stat.st_blksize = BLOCK_BYTES;
-    stat.st_blocks = (stat.st_size.cast_unsigned().div_ceil(BLOCK_BYTES as u64) * 8).cast_signed();
+
+    let filled = stat.st_size.cast_unsigned().min(inode.filled.get().unwrap_or(u64::MAX));
+    stat.st_blocks = (filled.div_ceil(BLOCK_BYTES as u64) * 8).cast_signed();
     stat
 }
 
 fn extended(stat: &libc::stat) -> Statx {
-    let time = Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec };
-
     Statx {
         mask: libc::STATX_BASIC_STATS,
         block_size: stat.st_blksize as u32,
@@ -137,9 +135,9 @@ fn extended(stat: &libc::stat) -> Statx {
         inode: stat.st_ino,
         size: stat.st_size,
         blocks: stat.st_blocks,
-        accessed: time,
-        changed: time,
-        modified: time,
+        accessed: Timespec { seconds: stat.st_atime, nanoseconds: stat.st_atime_nsec },
+        changed: Timespec { seconds: stat.st_ctime, nanoseconds: stat.st_ctime_nsec },
+        modified: Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec },
         special_device: device(stat.st_rdev),
         device: device(stat.st_dev),
         ..Statx::default()
@@ -190,39 +188,55 @@ pub(crate) enum NewTimes {
 }
 
 impl NewTimes {
-    /// Returns the time of the last change; none if that is to stay.
-    fn modified(self, call: &Call) -> Result<Option<Duration>, Errno> {
+    /// Returns both in the form of utimensat(2).
+    fn read(self, call: &Call) -> Result<[Timespec; 2], Errno> {
+        let of_seconds = |seconds: u64| Timespec { seconds: seconds.cast_signed(), nanoseconds: 0 };
+        let of_timeval = |time: Timeval| Timespec { seconds: time.seconds, nanoseconds: 1_000 * time.microseconds };
+
         let given = match self {
-            NewTimes::Seconds(times) => call.tracee.read_optional(times)?.map(|it| Duration::from_secs(it.modified)),
-            NewTimes::Microseconds(times) => {
-                call.tracee.read_optional(times)?.map(|[_, modified]| time::of_timeval(modified).unwrap_or_default())
+            NewTimes::Seconds(times) => {
+                call.tracee.read_optional(times)?.map(|it| [it.accessed, it.modified].map(of_seconds))
             }
-            NewTimes::Nanoseconds(times) => match call.tracee.read_optional(times)? {
-                Some([_, Timespec { nanoseconds: libc::UTIME_OMIT, .. }]) => return Ok(None),
-                Some([_, Timespec { nanoseconds: libc::UTIME_NOW, .. }]) | None => None,
-                Some([_, modified]) => Some(time::of_timespec(modified).unwrap_or_default()),
-            },
+            NewTimes::Microseconds(times) => call.tracee.read_optional(times)?.map(|both| both.map(of_timeval)),
+            NewTimes::Nanoseconds(times) => call.tracee.read_optional(times)?,
         };
-        Ok(Some(given.unwrap_or(call.read_clock(ClockKind::Wall))))
+        Ok(given.unwrap_or([call.time_of_day(); 2]))
     }
 }
 
-/// Handles utimensat(2) and its older forms. Only the time of the last change is kept.
+/// Handles utimensat(2) and its older forms.
 pub(crate) fn set_times(world: &mut World, call: &mut Call, at: At, times: NewTimes, flags: i32) -> CallResult {
     call.execute()?;
-    let Some(time) = times.modified(call)? else { return Ok(Outcome::DONE) };
+    let [accessed, modified] = times.read(call)?;
 
     // Without a path, the call is about the descriptor itself.
-    let inode = if at.path.is_null() {
-        world.description(call, at.folder)?.file().map(|file| Rc::clone(&file.inode))
+    let file = if at.path.is_null() {
+        world.description(call, at.folder)?;
+        Some(call.descriptors.copy(at.folder)?)
     } else {
-        let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
-        let stat = Name::at(&world.storage, call, at)?.and_then(|name| name.stat(follows));
-        stat.map(|stat| world.storage.inode(call, &stat))
+        look_up(call, at.folder, &call.tracee.read_path(at.path)?, flags & libc::AT_SYMLINK_NOFOLLOW == 0)
     };
+    let Some(file) = file else { return Ok(Outcome::DONE) };
 
-    if let Some(inode) = inode {
-        inode.modified.set(Some(time));
+    let inode = world.storage.lasting_inode(call, &fstat(&file)?, || path_of(&file));
+    for (time, given) in [(&inode.accessed, accessed), (&inode.modified, modified)] {
+        match given.nanoseconds {
+            libc::UTIME_OMIT => {}
+            libc::UTIME_NOW => time.set(Some(call.time_of_day())),
+            _ => time.set(Some(given)),
+        }
     }
+
+    inode.changed.set(Some(call.time_of_day()));
+    Ok(Outcome::DONE)
+}
+
+/// Answers `FS_IOC_GETVERSION`, which the kernel draws at random for each new file.
+pub(super) fn tell_generation(world: &mut World, call: &mut Call, descriptor: Fd, place: Pointer<u32>) -> CallResult {
+    let description = world.description(call, descriptor)?;
+    let Some(file) = description.file() else { return Ok(Outcome::Pass) };
+
+    call.execute()?;
+    call.tracee.write(place, &(world.storage.number_of(call, &file.inode) as u32))?;
     Ok(Outcome::DONE)
 }

@@ -1,5 +1,6 @@
 //! One evaluation of a call: who makes it and when, and how the kernel can be let make it.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -7,14 +8,14 @@ use nix::errno::Errno;
 use syscalls::Sysno;
 
 use super::arguments::{Argument, Replaceable, Timeout};
-use super::{CallError, disk};
-use crate::abi::Fd;
+use super::{CallError, Outcome, disk};
+use crate::abi::{Fd, Timespec};
 use crate::arch::{CallRegisters, Registers};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{NamespaceId, ProcessId, Processes, ThreadId};
-use crate::time::{ClockKind, Clocks, Deadline};
+use crate::time::{self, ClockKind, Clocks, Deadline};
 use crate::timeline::Timeline;
 use crate::tracee::{self, Stop, Tracee, Watchdog};
 
@@ -30,6 +31,8 @@ pub(crate) struct Call {
     /// The time of the world, which stands still during an evaluation.
     pub now: Duration,
     pub state: CallState,
+    /// What it asks for and does not get, although it succeeds.
+    pub ignored: Cell<Option<String>>,
     clocks: Clocks,
     number: Sysno,
     registers: Registers,
@@ -44,6 +47,8 @@ pub(crate) struct CallState {
     pub progress: usize,
     /// The end of its time limit, which counts from its first evaluation.
     pub(super) deadline: Option<Deadline>,
+    /// The time for which it has asked to sleep.
+    pub(super) sleep: Duration,
     /// The place at which it is told the rest of its time.
     pub(super) rest: Option<Timeout>,
     /// Its way through the model of a disk.
@@ -52,6 +57,18 @@ pub(crate) struct CallState {
     is_executed: bool,
     /// The result that the kernel has left in registers which are otherwise as they were.
     result_in_place: Option<i64>,
+}
+
+impl CallState {
+    /// Returns the state of a call that its thread makes again. Its time limit goes on.
+    pub(crate) fn repeated(self) -> CallState {
+        CallState { deadline: self.deadline, ..CallState::default() }
+    }
+
+    /// Returns the time that it waits for a healthy disk, if it does.
+    pub(crate) fn sync_time(&self) -> Option<Duration> {
+        if let disk::Stage::Syncing { length, .. } = self.stage { Some(length) } else { None }
+    }
 }
 
 impl Call {
@@ -76,6 +93,7 @@ impl Call {
             descriptors: Rc::clone(process.descriptors()),
             now: timeline.now(),
             state: *thread.call().expect("the thread stands at a call"),
+            ignored: Cell::new(None),
             clocks: *timeline.clocks(process.machine()),
             number: Sysno::new(thread.registers().call_number() as usize)?,
             registers: *thread.registers(),
@@ -98,15 +116,38 @@ impl Call {
         CallState { has_waited: true, ..self.state }
     }
 
+    /// Returns its end if it is interrupted. A call that has done a part of its work returns that.
+    pub(crate) fn outcome_of_interruption(&self) -> Outcome {
+        match self.state.progress {
+            0 => Outcome::Return(-(Errno::EINTR as i64)),
+            progress => Outcome::count(progress),
+        }
+    }
+
+    /// Records that something of it has no effect here.
+    pub(crate) fn ignore(&self, what: impl Into<String>) {
+        self.ignored.set(Some(what.into()));
+    }
+
     // ---- time
+
+    /// Returns the end of a wait that begins now.
+    pub(super) fn after(&self, length: Duration) -> Deadline {
+        self.clocks.after(length, self.now)
+    }
 
     pub(crate) fn read_clock(&self, clock: ClockKind) -> Duration {
         self.clocks.read(clock, self.now)
     }
 
+    /// Returns the time that a file gets which it changes.
+    pub(crate) fn time_of_day(&self) -> Timespec {
+        time::timespec(self.read_clock(ClockKind::Wall))
+    }
+
     /// Returns the end of a time limit that began at its first evaluation.
     pub(super) fn deadline(&mut self, limit: Option<Duration>) -> Option<Deadline> {
-        let fresh = self.clocks.after(limit?, self.now);
+        let fresh = self.after(limit?);
         Some(*self.state.deadline.get_or_insert(fresh))
     }
 

@@ -16,9 +16,6 @@ use crate::wait::{OnSignal, Wait};
 /// The time by which Linux lets a sleep be late (`PR_SET_TIMERSLACK`).
 const USUAL_SLACK: Duration = Duration::from_micros(50);
 
-/// The longest sleep of Go's monitor thread while it looks often.
-const SHORT_SLEEP: Duration = Duration::from_millis(2);
-
 pub(super) fn read(processes: &Processes, call: &Call, clock: i32, place: Pointer<Timespec>) -> CallResult {
     if let Some(kind) = ClockKind::of(clock) {
         call.tracee.write(place, &time::timespec(call.read_clock(kind)))?;
@@ -48,7 +45,11 @@ pub(super) fn read_time_of_day(call: &Call, place: Pointer<Timeval>, zone: Point
     Ok(Outcome::Idle(0))
 }
 
-pub(super) fn tell_resolution(call: &Call, place: Pointer<Timespec>) -> CallResult {
+pub(super) fn tell_resolution(processes: &Processes, call: &Call, clock: i32, place: Pointer<Timespec>) -> CallResult {
+    if ClockKind::of(clock).is_none() {
+        cpu_time(processes, call, clock)?;
+    }
+
     call.tracee.write_optional(place, &Timespec { seconds: 0, nanoseconds: 1 })?;
     Ok(Outcome::DONE)
 }
@@ -66,20 +67,30 @@ pub(super) fn tell_state(call: &Call, state: Pointer<Timex>) -> CallResult {
 
 /// Handles nanosleep(2).
 pub(super) fn sleep(
+    processes: &mut Processes,
     machines: &Machines,
     call: &mut Call,
     length: Pointer<Timespec>,
     rest: Pointer<Timespec>,
 ) -> CallResult {
+    let monitor = &mut processes.process_mut(call.process).monitor;
+
     if !call.has_waited() {
         let length = time::of_timespec(call.tracee.read(length)?)?;
+        begin_sleep(call, length, rest);
 
-        // Go's `usleep` is this call, and does not ask for the rest.
-        let is_of_monitor = rest.is_null() && length < SHORT_SLEEP;
-        let slack = if is_of_monitor { machines.slack() } else { USUAL_SLACK };
-        begin_sleep(call, length + slack, rest);
+        if rest.is_null() {
+            monitor.note_sleep(call.thread, call.tracee, length);
+        }
     }
-    Ok(await_deadline(call))
+
+    let slack = if monitor.oversleeps(call.thread, call.state.sleep) { machines.slack() } else { Duration::ZERO };
+    let outcome = await_deadline(call, call.state.deadline.map(|due| Deadline { at: due.at + slack, ..due }));
+
+    if !matches!(outcome, Outcome::Wait(_)) {
+        monitor.note_end_of_sleep(call.thread);
+    }
+    Ok(outcome)
 }
 
 /// Handles clock_nanosleep(2).
@@ -95,22 +106,23 @@ pub(super) fn sleep_on(
         let clock = ClockKind::of(clock).ok_or(Errno::EINVAL)?;
 
         if flags & libc::TIMER_ABSTIME == 0 {
-            begin_sleep(call, time + USUAL_SLACK, rest);
+            begin_sleep(call, time, rest);
         } else {
             call.state.deadline = Some(Deadline { clock, at: time });
         }
     }
-    Ok(await_deadline(call))
+    Ok(await_deadline(call, call.state.deadline))
 }
 
 fn begin_sleep(call: &mut Call, length: Duration, rest: Pointer<Timespec>) {
-    call.state.deadline = call.deadline(Some(length));
+    call.state.sleep = length;
+    call.state.deadline = call.deadline(Some(length + USUAL_SLACK));
     call.state.rest = Some(Timeout::Timespec(rest));
 }
 
-fn await_deadline(call: &Call) -> Outcome {
-    if !call.has_passed(call.state.deadline) {
-        return Outcome::Wait(Wait::until(call.state.deadline, OnSignal::Fail));
+fn await_deadline(call: &Call, deadline: Option<Deadline>) -> Outcome {
+    if !call.has_passed(deadline) {
+        return Outcome::Wait(Wait::until(deadline, OnSignal::Fail));
     }
     if call.has_waited() { Outcome::DONE } else { Outcome::Idle(0) }
 }

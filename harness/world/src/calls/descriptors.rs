@@ -59,34 +59,37 @@ pub(crate) fn inotify(streams: &mut Streams) -> CallResult {
     Ok(Outcome::Pass)
 }
 
-/// Adds the flag that the kernel was not told of.
-pub(super) fn tell_flags(call: &mut Call, descriptor: Fd) -> CallResult {
-    let Some(description) = call.descriptors.get(descriptor) else { return Ok(Outcome::Pass) };
-    if !description.file().is_some_and(|file| file.syncs_writes.get()) {
-        return Ok(Outcome::Pass);
+/// Adds the flags that the kernel was not told of.
+pub(super) fn tell_flags(world: &mut World, call: &mut Call, descriptor: Fd) -> CallResult {
+    match world.description(call, descriptor)?.file().map_or(0, |file| file.hidden_flags.get()) {
+        0 => Ok(Outcome::Pass),
+        hidden => Ok(Outcome::Return(call.execute()? | i64::from(hidden))),
     }
-    Ok(Outcome::Return(call.execute()? | i64::from(libc::O_DSYNC)))
 }
 
-pub(super) fn set_flags(call: &Call, descriptor: Fd, flags: i32) -> CallResult {
-    if flags & libc::O_ASYNC != 0 && call.descriptors.socket(descriptor).is_some() {
+pub(super) fn set_flags(world: &mut World, call: &mut Call, descriptor: Fd, flags: Replaceable) -> CallResult {
+    let description = world.description(call, descriptor)?;
+    if flags.value() & libc::O_ASYNC != 0 && description.socket().is_some() {
         return Err(CallError::unsupported("signals for the events of a socket (`O_ASYNC`)"));
     }
+    description.is_nonblocking.set(flags.value() & libc::O_NONBLOCK != 0);
 
-    note_nonblocking(call, descriptor, flags & libc::O_NONBLOCK != 0);
-    Ok(Outcome::Pass)
-}
+    // Of the hidden flags, only this one can be changed.
+    let Some(file) = description.file() else { return Ok(Outcome::Pass) };
+    file.set_hidden_flags(file.hidden_flags.get() & !libc::O_DIRECT | flags.value() & libc::O_DIRECT);
 
-pub(super) fn set_nonblocking(call: &Call, descriptor: Fd, is_on: Pointer<i32>) -> CallResult {
-    note_nonblocking(call, descriptor, call.tracee.read(is_on)? != 0);
-    Ok(Outcome::Pass)
+    if !file.has_hidden_flag(libc::O_DIRECT) {
+        return Ok(Outcome::Pass);
+    }
+    call.execute_with(flags, flags.value() & !libc::O_DIRECT).map(Outcome::Return)
 }
 
 /// Notes the flag of a description that the world knows. Its stand-in gets it, too, and so reports it.
-fn note_nonblocking(call: &Call, descriptor: Fd, is_nonblocking: bool) {
+pub(super) fn set_nonblocking(call: &Call, descriptor: Fd, is_on: Pointer<i32>) -> CallResult {
     if let Some(description) = call.descriptors.get(descriptor) {
-        description.is_nonblocking.set(is_nonblocking);
+        description.is_nonblocking.set(call.tracee.read(is_on)? != 0);
     }
+    Ok(Outcome::Pass)
 }
 
 pub(super) fn flock(call: &mut Call, operation: Replaceable) -> CallResult {
@@ -104,7 +107,7 @@ pub(super) fn await_lock(call: &mut Call, command: Replaceable, without_wait: i3
 
     match call.execute_with(command, without_wait) {
         Err(CallError::Errno(Errno::EAGAIN | Errno::EACCES)) => {
-            Ok(Outcome::Wait(Wait::until(call.deadline(Some(LOCK_INTERVAL)), OnSignal::Restart)))
+            Ok(Outcome::Wait(Wait::until(Some(call.after(LOCK_INTERVAL)), OnSignal::Restart)))
         }
         result => result.map(Outcome::Return),
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use grudge_linux::disk::{DiskFile, FileCall, Moment, SimulatedDisk};
+use nix::errno::Errno;
 
 use super::{Call, CallResult, Outcome};
 use crate::machine::MachineId;
@@ -135,12 +136,23 @@ pub(super) fn sync(
     file: Option<DiskFile>,
     durable: Durable,
 ) -> CallResult {
+    sync_by(storage, call, machine, file, |disk| disk.sync(file, durable == Durable::Data))
+}
+
+/// Lets a call take the time of such an fsync, and then calls `make_durable`.
+pub(super) fn sync_by(
+    storage: &mut Storage,
+    call: &mut Call,
+    machine: MachineId,
+    file: Option<DiskFile>,
+    make_durable: impl FnOnce(&mut SimulatedDisk) -> Result<(), Errno>,
+) -> CallResult {
     on_disk(storage, call, machine, FileCall::Fsync, paths_of(file), |storage, call| {
         if let Some(wait) = await_sync(storage, call, Some(machine), file) {
             return Ok(wait);
         }
 
-        storage.disk(machine).sync(file, durable == Durable::Data)?;
+        make_durable(storage.disk(machine))?;
         Ok(Outcome::DONE)
     })
 }

@@ -1,6 +1,6 @@
 //! The calls on the content of files. The kernel makes them, after the disk has noted what they will change.
 
-use std::path::Path;
+use std::os::unix::fs::FileExt;
 
 use grudge_linux::disk::FileCall;
 use nix::errno::Errno;
@@ -11,7 +11,7 @@ use nix::unistd::{Whence, lseek};
 
 use super::disk::{self, Durable, await_sync, on_disk, paths_of};
 use super::{Call, CallResult, Outcome};
-use crate::abi::{Fd, Pointer};
+use crate::abi::{Buffer, Fd, Pointer};
 use crate::descriptor::{Kind, OnDisk, OpenFile};
 use crate::storage::Storage;
 use crate::world::World;
@@ -19,9 +19,14 @@ use crate::world::World;
 /// The flags with which one write is durable.
 pub(super) const SYNC_FLAGS: i32 = libc::RWF_DSYNC | libc::RWF_SYNC;
 
+/// The unit of all transfers with `O_DIRECT`: the sector of a usual disk (open(2)).
+const SECTOR_BYTES: u64 = 512;
+
 /// A write to a file.
 #[derive(Clone, Copy)]
-pub(super) struct FileWrite {
+pub(super) struct FileWrite<'a> {
+    /// The memory from which it writes; none if it copies from another file or a pipe.
+    pub buffers: Option<&'a [Buffer]>,
     /// Its place, unless that is the position of the description.
     pub offset: Option<u64>,
     pub length: u64,
@@ -31,7 +36,7 @@ pub(super) struct FileWrite {
 
 impl OpenFile {
     /// Returns its flags if it is open for writing.
-    fn flags_for_writing(&self) -> Option<i32> {
+    pub(super) fn flags_for_writing(&self) -> Option<i32> {
         fcntl(&self.copy, FcntlArg::F_GETFL).ok().filter(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY)
     }
 
@@ -41,6 +46,18 @@ impl OpenFile {
             Some(offset) => Ok(offset),
             None => lseek(&self.copy, 0, Whence::SeekCur),
         }
+    }
+
+    /// Fails if it was opened with `O_DIRECT`, and a transfer is not made of whole sectors.
+    pub(super) fn check_alignment(&self, offset: Option<u64>, buffers: &[Buffer]) -> Result<(), Errno> {
+        if !self.has_hidden_flag(libc::O_DIRECT) || Buffer::total(buffers) == 0 {
+            return Ok(());
+        }
+
+        let offset = self.offset_or_position(offset.map(u64::cast_signed))?.cast_unsigned();
+        let mut numbers =
+            buffers.iter().flat_map(|buffer| [buffer.start.address(), buffer.length as u64]).chain([offset]);
+        if numbers.all(|number| number.is_multiple_of(SECTOR_BYTES)) { Ok(()) } else { Err(Errno::EINVAL) }
     }
 
     /// Returns the number of its bytes from there on.
@@ -58,10 +75,13 @@ pub(super) fn check_read(storage: &mut Storage, open: &OpenFile) -> Result<(), E
     }
 }
 
-pub(super) fn write(storage: &mut Storage, call: &mut Call, open: &OpenFile, write: FileWrite) -> CallResult {
-    let syncs = open.syncs_writes.get() || write.flags & SYNC_FLAGS != 0;
-    let Some(OnDisk { machine, file, .. }) = open.on_disk else { return write_elsewhere(storage, call, open, syncs) };
-    let Some(flags) = open.flags_for_writing() else { return write_elsewhere(storage, call, open, syncs) };
+pub(super) fn write(storage: &mut Storage, call: &mut Call, open: &OpenFile, write: FileWrite<'_>) -> CallResult {
+    open.check_alignment(write.offset, write.buffers.unwrap_or_default())?;
+
+    let syncs = open.has_hidden_flag(libc::O_DSYNC) || write.flags & SYNC_FLAGS != 0;
+    let Some(place) = &open.on_disk else { return write_elsewhere(storage, call, open, write, syncs) };
+    let Some(flags) = open.flags_for_writing() else { return write_elsewhere(storage, call, open, write, syncs) };
+    let OnDisk { machine, file, .. } = *place;
 
     // A write with `O_SYNC` is both.
     let kind =
@@ -84,25 +104,55 @@ pub(super) fn write(storage: &mut Storage, call: &mut Call, open: &OpenFile, wri
             return Err(Errno::EINVAL.into());
         }
 
-        storage.disk(machine).before_write(file, offset, length)?;
-        storage.touch(call, &open.inode);
-        if !syncs {
-            return Ok(Outcome::Pass);
-        }
+        let short = match (storage.disk(machine).before_write(file, offset, length), write.buffers) {
+            (Err(Errno::ENOSPC), Some(buffers)) if !call.is_of_harness => {
+                let unit = if open.has_hidden_flag(libc::O_DIRECT) { SECTOR_BYTES } else { 1 };
+                let fitting = storage.cut_short(place, offset, length, unit)?;
+                Some(call.tracee.gather::<u8>(buffers, fitting as usize)?)
+            }
+            (checked, _) => checked.map(|()| None)?,
+        };
 
-        let written = call.execute()?;
-        storage.disk(machine).sync(Some(file), false)?;
+        storage.touch(call, &open.inode);
+        open.inode.fill(length);
+
+        let written = match short {
+            Some(bytes) => write_for_caller(open, &bytes, offset, write.offset.is_none())?,
+            None if syncs => call.execute()?,
+            None => return Ok(Outcome::Pass),
+        };
+
+        if syncs {
+            storage.disk(machine).sync(Some(file), false)?;
+        }
         Ok(Outcome::Return(written))
     })
 }
 
+/// Writes the part of a write that fits on a full disk. With `moves`, the position of the file follows.
+fn write_for_caller(open: &OpenFile, bytes: &[u8], offset: u64, moves: bool) -> Result<i64, Errno> {
+    let written =
+        open.copy.write_at(bytes, offset).map_err(|error| Errno::try_from(error).unwrap_or(Errno::EIO))? as i64;
+    if moves {
+        lseek(&open.copy, offset.cast_signed() + written, Whence::SeekSet)?;
+    }
+    Ok(written)
+}
+
 /// Handles a write that changes no model of a disk.
-fn write_elsewhere(storage: &mut Storage, call: &mut Call, open: &OpenFile, syncs: bool) -> CallResult {
+fn write_elsewhere(
+    storage: &mut Storage,
+    call: &mut Call,
+    open: &OpenFile,
+    write: FileWrite<'_>,
+    syncs: bool,
+) -> CallResult {
     if syncs && let Some(wait) = await_sync(storage, call, None, None) {
         return Ok(wait);
     }
 
     storage.touch(call, &open.inode);
+    open.inode.fill(write.length);
     Ok(Outcome::Pass)
 }
 
@@ -127,7 +177,7 @@ pub(super) fn copy_range(
     }
 
     let offset = call.tracee.read_optional(target_offset)?;
-    write(&mut world.storage, call, target, FileWrite { offset, length, flags: 0 })
+    write(&mut world.storage, call, target, FileWrite { buffers: None, offset, length, flags: 0 })
 }
 
 pub(super) fn seek(call: &Call, descriptor: Fd, offset: i64, whence: i32) -> CallResult {
@@ -195,7 +245,9 @@ pub(super) fn allocate(
         disk.advance_to(call.now)?;
         disk.before_allocate(file, mode, offset.cast_unsigned(), length.cast_unsigned())?;
     }
+
     world.storage.touch(call, &open.inode);
+    open.inode.fill(length.cast_unsigned());
     Ok(Outcome::Pass)
 }
 
@@ -222,22 +274,4 @@ pub(super) fn sync_machine(storage: &mut Storage, call: &mut Call) -> CallResult
 
     let machine = call.machine;
     disk::sync(storage, call, machine, None, Durable::All)
-}
-
-/// Handles msync(2), which is an fdatasync of the file that is mapped there.
-pub(super) fn sync_mapping(storage: &mut Storage, call: &mut Call, start: Pointer<u8>, flags: i32) -> CallResult {
-    if flags & libc::MS_SYNC == 0 {
-        return Ok(Outcome::Pass);
-    }
-
-    let mapping = call.tracee.mapping_at(start.address()).ok_or(Errno::ENOMEM)?;
-    if let Some(path) = storage.own_disk(call).and_then(|disk| disk.find(Path::new(&mapping.path), mapping.inode))
-        && let Ok(file) = storage.disk(call.machine).open_file(&path, false)
-    {
-        let machine = call.machine;
-        let outcome = disk::sync(storage, call, machine, Some(file), Durable::Data);
-        storage.disk(machine).close(file);
-        return outcome;
-    }
-    disk::sync_elsewhere(storage, call)
 }

@@ -11,7 +11,7 @@ use rustix::fs::{FileType, RawDir};
 use super::{Call, CallResult, Outcome};
 use crate::abi::{Dirent, Fd, Pointer, bytes_of};
 use crate::descriptor::{Listing, OpenFile, path_of};
-use crate::proc_files;
+use crate::kernel_files;
 use crate::record::Recorder;
 use crate::storage::Storage;
 use crate::world::World;
@@ -58,7 +58,8 @@ fn begin_listing(
     // One more name in a folder of the machine moves the memory of the program that lists it.
     let stat = fstat(&folder.copy)?;
     let path = path_of(&folder.copy);
-    if !call.is_of_harness && !proc_files::is_of_kernel(&path) && storage.inodes().is_untouched(&folder.inode, &stat) {
+    if !call.is_of_harness && !kernel_files::is_of_kernel(&path) && storage.inodes().is_untouched(&folder.inode, &stat)
+    {
         recorder.note_input(&path, &stat);
     }
 

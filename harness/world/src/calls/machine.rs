@@ -7,7 +7,7 @@ use nix::libc;
 use rand::Rng;
 
 use super::{Call, CallResult, Outcome};
-use crate::abi::{Buffer, Pointer, Rusage, Sysinfo, Tms};
+use crate::abi::{Buffer, Pointer, Rusage, Sysinfo, Timespec, Tms};
 use crate::arch::PAGE_BYTES;
 use crate::machine::{FREE_MEMORY_BYTES, MEMORY_BYTES, Machines};
 use crate::process::Processes;
@@ -68,8 +68,14 @@ pub(super) fn tell_processors(machines: &Machines, call: &Call, room: u64, set: 
         return Err(Errno::EINVAL.into());
     }
 
-    call.tracee.write(set, &((1 << machines.processors(call.machine)) - 1))?;
+    call.tracee.write(set, &(u64::MAX >> (u64::BITS - machines.processors(call.machine))))?;
     Ok(Outcome::count(size_of::<u64>()))
+}
+
+/// Answers sched_rr_get_interval(2) with the slice of an ordinary thread.
+pub(super) fn tell_time_slice(call: &Call, place: Pointer<Timespec>) -> CallResult {
+    call.tracee.write(place, &time::timespec(Duration::from_millis(4)))?;
+    Ok(Outcome::DONE)
 }
 
 pub(super) fn tell_processor(call: &Call, processor: Pointer<u32>, node: Pointer<u32>) -> CallResult {

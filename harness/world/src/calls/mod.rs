@@ -17,12 +17,16 @@ mod futexes;
 pub(crate) mod links;
 mod listing;
 mod machine;
+mod mappings;
+pub(crate) mod named_pipes;
 pub(crate) mod names;
 pub(crate) mod opening;
 pub(crate) mod polling;
 pub(crate) mod processes;
 pub(crate) mod signals;
+mod socket_options;
 mod sockets;
+mod system_v;
 mod table;
 mod timers;
 mod transfer;
@@ -32,6 +36,7 @@ use syscalls::Sysno;
 
 use crate::abi::Fd;
 use crate::halt::Halt;
+use crate::limitations::Treatment;
 use crate::tracee::Stuck;
 use crate::wait::Wait;
 pub(crate) use call::{Call, CallState};
@@ -55,8 +60,12 @@ pub(crate) enum Outcome {
 pub(crate) enum CallError {
     /// The call fails.
     Errno(Errno),
-    /// It fails with `EINVAL` although Linux would make it, in the hope that its program can do without this.
-    Refused(String),
+    /// It fails with this error although Linux would make it, in the hope that its program can do without.
+    Refused {
+        what: String,
+        treatment: Treatment,
+        error: Errno,
+    },
     /// It needs this, which the world does not have.
     Unsupported(String),
     /// The kernel does not come to its end.
@@ -81,6 +90,16 @@ impl From<Halt> for CallError {
 impl CallError {
     pub(crate) fn unsupported(what: &str) -> CallError {
         CallError::Unsupported(what.to_owned())
+    }
+
+    /// Refuses something that every Linux has.
+    pub(crate) fn refused(what: impl Into<String>, error: Errno) -> CallError {
+        CallError::Refused { what: what.into(), treatment: Treatment::Refused, error }
+    }
+
+    /// Refuses something as a kernel does that lacks it, or a container that forbids it.
+    pub(crate) fn absent(what: impl Into<String>, error: Errno) -> CallError {
+        CallError::Refused { what: what.into(), treatment: Treatment::Absent, error }
     }
 }
 

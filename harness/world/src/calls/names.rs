@@ -17,9 +17,32 @@ use super::disk::on_disk;
 use super::{Call, CallResult, Outcome};
 use crate::abi::Fd;
 use crate::descriptor::path_of;
+use crate::kernel_files;
 use crate::machine::MachineId;
-use crate::proc_files;
 use crate::storage::Storage;
+
+/// Finds a file as the caller would, and opens it as a path. With `follows`, a last link is followed, too.
+pub(super) fn look_up(call: &Call, folder: Fd, path: &Path, follows: bool) -> Option<OwnedFd> {
+    let own = format!("/proc/{}", call.tracee.0);
+    let whole = match folder {
+        _ if path.is_absolute() => path.to_owned(),
+        Fd::WORKING_FOLDER => fs::read_link(format!("{own}/cwd")).ok()?.join(path),
+        _ => fs::read_link(format!("{own}/fd/{folder}")).ok()?.join(path),
+    };
+
+    let flags = OFlags::PATH | OFlags::CLOEXEC;
+    let root = rustix::fs::open(format!("{own}/root"), flags, Mode::empty()).ok()?;
+
+    // A link to an absolute path must lead into the caller's root, and not into that of the world.
+    let flags = if follows { flags } else { flags | OFlags::NOFOLLOW };
+    loop {
+        match openat2(&root, &whole, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
+            // Any rename on the machine can disturb the lookup of `..`.
+            Err(rustix::io::Errno::AGAIN) => {}
+            opened => return opened.ok(),
+        }
+    }
+}
 
 /// What a call gives a name.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,25 +75,9 @@ impl Name {
             return None;
         }
 
-        let own = format!("/proc/{}", call.tracee.0);
-        let parent = match folder {
-            _ if path.is_absolute() => path.parent()?.to_owned(),
-            Fd::WORKING_FOLDER => fs::read_link(format!("{own}/cwd")).ok()?.join(path.parent()?),
-            _ => fs::read_link(format!("{own}/fd/{folder}")).ok()?.join(path.parent()?),
-        };
+        let folder = look_up(call, folder, path.parent()?, true)?;
+        let folder_stat = fstat(&folder).ok().filter(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFDIR)?;
 
-        // A link to an absolute path must lead into the caller's root, and not into that of the world.
-        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let root = rustix::fs::open(format!("{own}/root"), flags, Mode::empty()).ok()?;
-        let folder = loop {
-            match openat2(&root, &parent, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
-                // Any rename on the machine can disturb the lookup of `..`.
-                Err(rustix::io::Errno::AGAIN) => {}
-                opened => break opened.ok()?,
-            }
-        };
-
-        let folder_stat = fstat(&folder).ok()?;
         let mut on_disk = None;
         if storage.may_use_disk(call)
             && let Some((machine, path)) = storage.find_on_disk(call, &path_of(&folder), folder_stat.st_ino)
@@ -80,10 +87,14 @@ impl Name {
         Some(Name { folder, folder_stat, leaf: leaf.to_owned(), on_disk })
     }
 
-    /// Describes the file that has the name, or with `follows` that to which it leads.
-    pub(super) fn stat(&self, follows: bool) -> Option<libc::stat> {
-        let flags = if follows { AtFlags::empty() } else { AtFlags::AT_SYMLINK_NOFOLLOW };
-        fstatat(&self.folder, self.leaf.as_os_str(), flags).ok()
+    /// Describes the file that has the name.
+    pub(super) fn stat(&self) -> Option<libc::stat> {
+        fstatat(&self.folder, self.leaf.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW).ok()
+    }
+
+    /// Returns its whole path in the caller's container.
+    fn path(&self) -> PathBuf {
+        path_of(&self.folder).join(&self.leaf)
     }
 
     fn paths(&self) -> Vec<PathBuf> {
@@ -109,18 +120,30 @@ impl Name {
     }
 
     fn touch_folder(&self, storage: &mut Storage, call: &Call) {
-        let folder = storage.inode(call, &self.folder_stat);
+        let folder = storage.lasting_inode(call, &self.folder_stat, || path_of(&self.folder));
         storage.touch(call, &folder);
+    }
+
+    /// Notes that its file has just got it, by a link or a rename.
+    fn note_given(&self, storage: &mut Storage, call: &Call) {
+        if let Some(stat) = self.stat() {
+            storage.lasting_inode(call, &stat, || self.path()).changed.set(Some(call.time_of_day()));
+        }
     }
 
     /// Notes that the kernel has just made it.
     pub(super) fn note_made(&self, storage: &mut Storage, call: &Call, kind: NewName) -> Result<(), Errno> {
-        // A new file may have got the number of one that is gone.
         let is_link = kind == NewName::Link;
-        if !is_link && let Some(stat) = self.stat(false) {
+        if is_link {
+            self.note_given(storage, call);
+        } else if let Some(stat) = self.stat() {
+            // A new file may have got the number of one that is gone.
             storage.forget(call, &stat);
-            let inode = storage.inode(call, &stat);
+
+            let inode = storage.lasting_inode(call, &stat, || self.path());
             storage.touch(call, &inode);
+            inode.accessed.set(Some(call.time_of_day()));
+            inode.filled.set((stat.st_mode & libc::S_IFMT == libc::S_IFREG).then_some(0));
         }
 
         self.touch_folder(storage, call);
@@ -129,17 +152,16 @@ impl Name {
 
     /// Tells the disk that its file is about to get this length.
     pub(super) fn before_truncating(&self, storage: &mut Storage, call: &Call, length: u64) -> Result<(), Errno> {
-        let Some(stat) = self.stat(false).filter(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG) else {
+        let Some(stat) = self.stat().filter(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG) else {
             return Ok(());
         };
-        let inode = storage.inode(call, &stat);
+        let inode = storage.lasting_inode(call, &stat, || self.path());
         storage.touch(call, &inode);
 
         if !storage.may_use_disk(call) {
             return Ok(());
         }
-        let path = path_of(&self.folder).join(&self.leaf);
-        let Some((machine, path)) = storage.find_on_disk(call, &path, stat.st_ino) else { return Ok(()) };
+        let Some((machine, path)) = storage.find_on_disk(call, &self.path(), stat.st_ino) else { return Ok(()) };
 
         let disk = storage.disk(machine);
         let file = disk.open_file(&path, true)?;
@@ -161,7 +183,7 @@ pub(super) fn truncate(storage: &mut Storage, call: &mut Call, at: At, length: i
 
 pub(crate) fn make(storage: &mut Storage, call: &mut Call, at: At, kind: NewName) -> CallResult {
     let path = call.tracee.read_path(at.path)?;
-    if !call.is_of_harness && proc_files::is_hidden(&path) {
+    if !call.is_of_harness && kernel_files::is_hidden(&path) {
         return Err(Errno::EACCES.into());
     }
 
@@ -171,7 +193,7 @@ pub(crate) fn make(storage: &mut Storage, call: &mut Call, at: At, kind: NewName
 
 /// Lets the kernel make a call that gives something this name.
 pub(super) fn make_at(storage: &mut Storage, call: &mut Call, name: Option<Name>, kind: NewName) -> CallResult {
-    let Some(name) = name.filter(|name| name.stat(false).is_none()) else { return Ok(Outcome::Pass) };
+    let Some(name) = name.filter(|name| name.stat().is_none()) else { return Ok(Outcome::Pass) };
 
     name.change(storage, call, FileCall::Create, |storage, call| {
         // As on ext4, a folder needs a block, and an empty file does not.
@@ -198,7 +220,7 @@ fn note_removed(storage: &mut Storage, call: &Call, stat: &libc::stat) {
 /// A disk removes and renames by itself, since it keeps what is removed until that is durable.
 pub(crate) fn remove(storage: &mut Storage, call: &mut Call, at: At, flags: i32) -> CallResult {
     let Some(name) = Name::at(storage, call, at)? else { return Ok(Outcome::Pass) };
-    let Some(stat) = name.stat(false) else { return Ok(Outcome::Pass) };
+    let Some(stat) = name.stat() else { return Ok(Outcome::Pass) };
 
     name.change(storage, call, FileCall::Unlink, |storage, call| {
         match &name.on_disk {
@@ -207,6 +229,10 @@ pub(crate) fn remove(storage: &mut Storage, call: &mut Call, at: At, flags: i32)
         }
 
         note_removed(storage, call, &stat);
+        if !storage.changed_files(call).is_empty() {
+            storage.changed_files(call).remove(&name.path());
+        }
+
         name.touch_folder(storage, call);
         Ok(Outcome::DONE)
     })
@@ -216,10 +242,10 @@ pub(crate) fn rename(storage: &mut Storage, call: &mut Call, from: At, to: At, f
     let (Some(from), Some(to)) = (Name::at(storage, call, from)?, Name::at(storage, call, to)?) else {
         return Ok(Outcome::Pass);
     };
-    let Some(moved) = from.stat(false) else { return Ok(Outcome::Pass) };
+    let Some(moved) = from.stat() else { return Ok(Outcome::Pass) };
 
     // With any flag, the file that has the new name keeps a name.
-    let replaced = to.stat(false).filter(|other| flags == 0 && other.st_ino != moved.st_ino);
+    let replaced = to.stat().filter(|other| flags == 0 && other.st_ino != moved.st_ino);
 
     match (&from.on_disk, &to.on_disk) {
         (Some((machine, old)), Some((other, new))) if machine == other => on_disk(
@@ -230,13 +256,13 @@ pub(crate) fn rename(storage: &mut Storage, call: &mut Call, from: At, to: At, f
             |_| paths_of_both(&from, &to),
             |storage, call| {
                 storage.disk(*machine).rename(old, new, flags)?;
-                note_renamed(storage, call, &from, &to, replaced);
+                note_renamed(storage, call, &from, &to, replaced, flags);
                 Ok(Outcome::DONE)
             },
         ),
         (None, None) => {
             call.execute()?;
-            note_renamed(storage, call, &from, &to, replaced);
+            note_renamed(storage, call, &from, &to, replaced, flags);
             Ok(Outcome::DONE)
         }
         _ => Err(Errno::EXDEV.into()),
@@ -247,10 +273,15 @@ fn paths_of_both(from: &Name, to: &Name) -> Vec<PathBuf> {
     [from.paths(), to.paths()].concat()
 }
 
-fn note_renamed(storage: &mut Storage, call: &Call, from: &Name, to: &Name, replaced: Option<libc::stat>) {
+fn note_renamed(storage: &mut Storage, call: &Call, from: &Name, to: &Name, replaced: Option<libc::stat>, flags: u32) {
     if let Some(replaced) = replaced {
         note_removed(storage, call, &replaced);
     }
+    if !storage.changed_files(call).is_empty() {
+        storage.changed_files(call).rename(&from.path(), &to.path(), flags & libc::RENAME_EXCHANGE != 0);
+    }
+
+    to.note_given(storage, call);
     from.touch_folder(storage, call);
     to.touch_folder(storage, call);
 }

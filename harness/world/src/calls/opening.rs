@@ -6,14 +6,12 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::arguments::At;
-use super::names::{Name, NewName};
-use super::{Call, CallError, CallResult, Outcome};
+use super::names::{Name, NewName, look_up};
+use super::{Call, CallError, CallResult, Outcome, named_pipes};
 use crate::abi::{Fd, OpenHow, Pointer};
-use crate::proc_files;
+use crate::descriptor::{NamedPipe, hidden_flags};
+use crate::kernel_files;
 use crate::world::World;
-
-/// The flags of open(2) that would let the real disk make the caller wait.
-const WAITING_FLAGS: i32 = libc::O_SYNC | libc::O_DSYNC | libc::O_DIRECT;
 
 /// A call that opens a file.
 #[derive(Clone, Copy)]
@@ -33,7 +31,7 @@ pub(crate) fn open(world: &mut World, call: &mut Call, at: At, flags: i32, mode:
 pub(super) fn open_restricted(world: &mut World, call: &mut Call, at: At, how: Pointer<OpenHow>) -> CallResult {
     let OpenHow { flags, mode, resolve } = call.tracee.read(how)?;
     let flags = flags as i32;
-    if flags & WAITING_FLAGS != 0 || resolve & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
+    if flags & hidden_flags::ALL != 0 || resolve & (libc::RESOLVE_CACHED | libc::RESOLVE_IN_ROOT) != 0 {
         return Err(Errno::ENOSYS.into());
     }
     Opening { at, flags, mode, is_restricted: true }.evaluate(world, call)
@@ -42,14 +40,23 @@ pub(super) fn open_restricted(world: &mut World, call: &mut Call, at: At, how: P
 impl Opening {
     fn evaluate(self, world: &mut World, call: &mut Call) -> CallResult {
         let Opening { at, flags, .. } = self;
-        let changes = flags & (libc::O_CREAT | libc::O_TRUNC | WAITING_FLAGS) != 0;
+        let changes = flags & (libc::O_CREAT | libc::O_TRUNC | hidden_flags::ALL) != 0;
         if call.is_of_harness && !changes {
             return Ok(Outcome::Pass);
         }
 
         let path = call.tracee.read_path(at.path)?;
-        if !call.is_of_harness && proc_files::is_hidden(&path) {
+        if !call.is_of_harness && kernel_files::is_hidden(&path) {
             return Err(Errno::ENOENT.into());
+        }
+
+        let is_exclusive = flags & (libc::O_CREAT | libc::O_EXCL) == libc::O_CREAT | libc::O_EXCL;
+        if world.streams.has_named_pipes()
+            && flags & (libc::O_PATH | libc::O_DIRECTORY) == 0
+            && !is_exclusive
+            && let Some(pipe) = look_up(call, at.folder, &path, flags & libc::O_NOFOLLOW == 0).and_then(NamedPipe::of)
+        {
+            return named_pipes::open(world, call, &pipe, flags, |call| self.execute(call));
         }
 
         // As on the disk layer of real runs, whose model knows files by their names.
@@ -74,7 +81,7 @@ impl Opening {
     fn change(self, world: &mut World, call: &mut Call, name: &Name) -> CallResult {
         let truncates = self.flags & (libc::O_TRUNC | libc::O_EXCL) == libc::O_TRUNC;
 
-        match name.stat(false) {
+        match name.stat() {
             None if self.flags & libc::O_CREAT != 0 => name.change(world, call, FileCall::Create, |world, call| {
                 let descriptor = self.execute(call)?;
                 name.note_made(&mut world.storage, call, NewName::File)?;
@@ -101,14 +108,14 @@ impl Opening {
             return call.execute_for_descriptor();
         }
 
-        let flags = self.flags & !WAITING_FLAGS;
+        let flags = self.flags & !hidden_flags::ALL;
         let arguments = [self.at.folder.0 as u64, self.at.path.address(), flags as u64, self.mode, 0, 0];
         Ok(Fd(call.execute_instead(Sysno::openat, arguments)? as i32))
     }
 
     fn learn(self, world: &mut World, call: &Call, descriptor: Fd) -> CallResult {
         if let Some(file) = world.description(call, descriptor)?.file() {
-            file.syncs_writes.set(self.flags & libc::O_DSYNC != 0);
+            file.set_hidden_flags(self.flags);
             if self.flags & libc::O_TRUNC != 0 {
                 world.storage.touch(call, &file.inode);
             }

@@ -200,7 +200,10 @@ pub(crate) fn wait_on_epoll(
 
     let events = epoll.borrow_mut().take(most as usize, |description| world.readiness(call, description));
     if events.is_empty() {
-        return Ok(await_events(&mut world.scheduler, call, &[instance.source()], deadline, mask));
+        return Ok(match await_events(&mut world.scheduler, call, &[instance.source()], deadline, mask) {
+            Outcome::Wait(wait) => Outcome::Wait(Wait { ends_at_stop: true, ..wait }),
+            outcome => outcome,
+        });
     }
 
     call.tracee.write_array(place, &events)?;

@@ -24,7 +24,7 @@ pub(super) enum Report {
 
 pub(crate) fn clone(processes: &mut Processes, call: &Call, flags: i32) -> CallResult {
     if flags & libc::CLONE_PIDFD != 0 {
-        return Err(Errno::EINVAL.into());
+        return Err(CallError::absent("`CLONE_PIDFD`", Errno::EINVAL));
     }
 
     // The world keeps one table of descriptors for each process.

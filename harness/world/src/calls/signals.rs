@@ -91,7 +91,9 @@ pub(super) fn take(processes: &Processes, call: &mut Call, wanted: Pointer<Signa
     if call.has_passed(deadline) {
         return Ok(Outcome::idle_error(Errno::EAGAIN));
     }
-    Ok(Outcome::Wait(Wait::until(deadline, OnSignal::Fail).on(Source::Signals(call.process))))
+
+    let wait = Wait { ends_at_stop: true, ..Wait::until(deadline, OnSignal::Fail) };
+    Ok(Outcome::Wait(wait.on(Source::Signals(call.process))))
 }
 
 /// The kernel's signalfd is read as it is. But it is ready only for the process that has the signal, so the world

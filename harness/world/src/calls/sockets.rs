@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::ffi::OsStr;
+use std::fs::{self, File};
 use std::mem::offset_of;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -9,26 +10,28 @@ use std::os::unix::ffi::OsStrExt;
 
 use nix::errno::Errno;
 use nix::libc;
+use nix::sched::{CloneFlags, setns};
 use nix::sys::socket::{self, UnixAddr};
 use rand::RngExt;
 use syscalls::Sysno;
 
 use super::names::{self, Name, NewName};
-use super::transfer::await_ready;
+use super::transfer::{await_other_socket, await_ready};
 use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{Buffer, Fd, Ifconf, Ifreq, Pointer, Room};
 use crate::coverage::Coverage;
-use crate::descriptor::{Kind, Streams, events};
+use crate::descriptor::{Kind, Stream, Streams, events};
+use crate::halt::Halt;
 use crate::machine::Machines;
-use crate::net::interfaces::{self, NETLINK_PORT, netlink_address};
-use crate::net::{Family, Network, Protocol, SocketId};
+use crate::net::{Family, Network, Protocol, SocketId, interfaces, netlink};
 use crate::world::World;
 
 /// The length of a `struct sockaddr_storage`.
 const MAX_ADDRESS_BYTES: usize = 128;
 
-/// The longest value of an option that is read.
-const MAX_OPTION_BYTES: usize = 256;
+/// The capability that a port below 1024 takes (`CAP_NET_BIND_SERVICE`).
+const BINDS_LOW_PORTS: u32 = 10;
+const FIRST_HIGH_PORT: u16 = 1_024;
 
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
@@ -50,7 +53,7 @@ pub(super) fn address_for(
     network.family(socket).decode(&read_address(call, address)?)
 }
 
-fn is_netlink(call: &Call, descriptor: Fd) -> bool {
+pub(super) fn is_netlink(call: &Call, descriptor: Fd) -> bool {
     call.descriptors.get(descriptor).is_some_and(|description| matches!(description.kind, Kind::Netlink(_)))
 }
 
@@ -78,15 +81,17 @@ pub(super) fn open(
             call.descriptors.add(descriptor, Kind::Netlink(RefCell::default()), kind);
             return Ok(Outcome::descriptor(descriptor));
         }
-        libc::AF_NETLINK => return Err(Errno::EPROTONOSUPPORT.into()),
-        _ => return Err(Errno::EAFNOSUPPORT.into()),
+        libc::AF_NETLINK => {
+            return Err(CallError::absent(format!("netlink's protocol {protocol}"), Errno::EPROTONOSUPPORT));
+        }
+        _ => return Err(CallError::absent(format!("sockets of the family {family}"), Errno::EAFNOSUPPORT)),
     };
 
     let protocol = match (kind & !FLAGS, protocol) {
         (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Protocol::Tcp,
         (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Protocol::Udp,
-        (libc::SOCK_RAW, _) => return Err(Errno::EPERM.into()),
-        _ => return Err(Errno::EPROTONOSUPPORT.into()),
+        (libc::SOCK_RAW, _) => return Err(CallError::absent("raw sockets", Errno::EPERM)),
+        _ => return Err(CallError::absent(format!("sockets of the protocol {protocol}"), Errno::EPROTONOSUPPORT)),
     };
 
     let descriptor = stand_in(call, kind)?;
@@ -98,6 +103,9 @@ pub(super) fn open(
 pub(super) fn bind(world: &mut World, call: &mut Call, descriptor: Fd, address: Buffer) -> CallResult {
     if let Some(socket) = call.descriptors.socket(descriptor) {
         let address = address_for(&world.network, call, socket, address)?.ok_or(Errno::EAFNOSUPPORT)?;
+        if (1..FIRST_HIGH_PORT).contains(&address.port()) && !may_bind_low_port(call, address.port())? {
+            return Err(Errno::EACCES.into());
+        }
 
         // The harness listens in the place of a node that has only pipes.
         world.network.bind(socket, address, call.is_of_harness)?;
@@ -117,6 +125,25 @@ pub(super) fn bind(world: &mut World, call: &mut Call, descriptor: Fd, address: 
     let path = path.split(|byte| *byte == 0).next().unwrap_or_default();
     let name = Name::resolve(&world.storage, call, Fd::WORKING_FOLDER, OsStr::from_bytes(path).as_ref());
     names::make_at(&mut world.storage, call, name, NewName::File)
+}
+
+/// Returns true if the caller has the capability for a port, or if its container needs none (ip(7)).
+fn may_bind_low_port(call: &Call, port: u16) -> Result<bool, Halt> {
+    if call.tracee.status()?.is_capable(BINDS_LOW_PORTS) {
+        return Ok(true);
+    }
+
+    // The setting is that of the reader's network namespace. A world that cannot enter another has only one.
+    let open =
+        |process: &str| File::open(format!("/proc/{process}/ns/net")).map_err(Halt::at("open a network namespace"));
+    let own = open("self")?;
+    let has_entered = setns(open(&call.tracee.0.to_string())?, CloneFlags::CLONE_NEWNET).is_ok();
+
+    let first = fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start").unwrap_or_default();
+    if has_entered {
+        setns(own, CloneFlags::CLONE_NEWNET).map_err(Halt::at("return to its network namespace"))?;
+    }
+    Ok(port >= first.trim().parse().unwrap_or(FIRST_HIGH_PORT))
 }
 
 /// Gives a Unix socket a free name of five digits (unix(7), "Autobind feature"). The kernel would draw one.
@@ -147,13 +174,11 @@ pub(super) fn listen(
 
 pub(super) fn connect(world: &mut World, call: &mut Call, descriptor: Fd, peer: Buffer) -> CallResult {
     let description = world.description(call, descriptor)?;
-    let socket = match description.kind {
-        Kind::Socket(socket) => socket,
+    let socket = match &description.kind {
+        Kind::Socket(socket) => *socket,
         Kind::Netlink(_) => return Ok(Outcome::DONE),
-        _ => {
-            world.streams.touch();
-            return Ok(Outcome::Pass);
-        }
+        Kind::Stream(stream) => return connect_unix(&mut world.streams, call, stream),
+        _ => return Ok(Outcome::Pass),
     };
 
     let network = &mut world.network;
@@ -169,6 +194,23 @@ pub(super) fn connect(world: &mut World, call: &mut Call, descriptor: Fd, peer: 
             }
         }
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Lets the kernel connect a Unix socket. It would wait while the queue of the listener is full.
+fn connect_unix(streams: &mut Streams, call: &mut Call, stream: &Stream) -> CallResult {
+    if call.is_executed() {
+        return Ok(Outcome::Repeat);
+    }
+
+    streams.touch();
+    if stream.is_nonblocking() {
+        return Ok(Outcome::Pass);
+    }
+
+    match stream.without_waiting(|| call.execute()) {
+        Err(CallError::Errno(Errno::EAGAIN)) => await_other_socket(call, stream),
+        result => result.map(Outcome::Return),
     }
 }
 
@@ -229,7 +271,7 @@ pub(super) fn shut_down(
 pub(super) fn tell_own_address(network: &Network, call: &Call, descriptor: Fd, room: Room) -> CallResult {
     let address = match call.descriptors.socket(descriptor) {
         Some(socket) => network.family(socket).encode(network.local_address(socket)),
-        None if is_netlink(call, descriptor) => netlink_address(NETLINK_PORT),
+        None if is_netlink(call, descriptor) => netlink::address(netlink::PORT),
         None => return Ok(Outcome::Pass),
     };
 
@@ -240,49 +282,11 @@ pub(super) fn tell_own_address(network: &Network, call: &Call, descriptor: Fd, r
 pub(super) fn tell_peer_address(network: &Network, call: &Call, descriptor: Fd, room: Room) -> CallResult {
     let address = match call.descriptors.socket(descriptor) {
         Some(socket) => network.family(socket).encode(network.peer_address(socket)?),
-        None if is_netlink(call, descriptor) => netlink_address(0),
+        None if is_netlink(call, descriptor) => netlink::address(0),
         None => return Ok(Outcome::Pass),
     };
 
     call.tracee.write_address(room, &address)?;
-    Ok(Outcome::DONE)
-}
-
-pub(super) fn set_option(
-    network: &mut Network,
-    call: &Call,
-    descriptor: Fd,
-    level: i32,
-    name: i32,
-    value: Pointer<u8>,
-    length: i32,
-) -> CallResult {
-    let Some(socket) = call.descriptors.socket(descriptor) else {
-        return Ok(if is_netlink(call, descriptor) { Outcome::DONE } else { Outcome::Pass });
-    };
-
-    let length = usize::try_from(length).map_err(|_| Errno::EINVAL)?;
-    let value = call.tracee.read_array(value, length.min(MAX_OPTION_BYTES))?;
-    network.set_option(socket, level, name, value)?;
-    Ok(Outcome::DONE)
-}
-
-pub(super) fn tell_option(
-    network: &mut Network,
-    call: &Call,
-    descriptor: Fd,
-    level: i32,
-    name: i32,
-    room: Room,
-) -> CallResult {
-    let Some(socket) = call.descriptors.socket(descriptor) else { return Ok(Outcome::Pass) };
-
-    let most = usize::try_from(call.tracee.read(room.length)?).map_err(|_| Errno::EINVAL)?;
-    let mut value = network.option(socket, level, name);
-    value.truncate(most);
-
-    call.tracee.write_array(room.start, &value)?;
-    call.tracee.write(room.length, &(value.len() as i32))?;
     Ok(Outcome::DONE)
 }
 

@@ -13,6 +13,8 @@ use crate::timeline::Timeline;
 use crate::timers::{Effect, Setting, TimerId, Timers};
 use crate::world::World;
 
+const CPU_TIMER: &str = "a timer of CPU time";
+
 /// A timer, as a call names it.
 #[derive(Clone, Copy)]
 pub(super) enum Timer {
@@ -44,7 +46,11 @@ pub(super) fn set_interval(
     old: Pointer<Itimerval>,
 ) -> CallResult {
     let timer = world.timers.alarm_of(call.process, call.machine);
+    if !(libc::ITIMER_REAL..=libc::ITIMER_PROF).contains(&which) {
+        return Err(Errno::EINVAL.into());
+    }
     if which != libc::ITIMER_REAL {
+        call.ignore(CPU_TIMER);
         return tell_interval(call, old, Setting::default());
     }
 
@@ -80,16 +86,20 @@ pub(super) fn create(
         _ => Effect::Signal(call.process, None, info),
     };
 
+    if ClockKind::of(clock).is_none() {
+        call.ignore(CPU_TIMER);
+    }
+
     call.tracee.write(place, &number)?;
     let timer = timers.add(call.machine, ClockKind::of(clock), effect);
     timers.give_number(call.process, number, timer);
     Ok(Outcome::DONE)
 }
 
-/// Handles timer_getoverrun(2), which never finds any.
+/// Handles timer_getoverrun(2).
 pub(super) fn count_overruns(timers: &Timers, call: &Call, number: i32) -> CallResult {
-    timers.find(call.process, number).ok_or(Errno::EINVAL)?;
-    Ok(Outcome::count(0))
+    let timer = timers.find(call.process, number).ok_or(Errno::EINVAL)?;
+    Ok(Outcome::Return(timers.overruns(timer).into()))
 }
 
 pub(super) fn delete(timers: &mut Timers, scheduler: &mut Scheduler, call: &Call, number: i32) -> CallResult {

@@ -5,6 +5,8 @@
 //! stay the kernel's business.
 
 mod epoll;
+pub(crate) mod hidden_flags;
+mod named_pipes;
 mod streams;
 mod table;
 
@@ -24,7 +26,8 @@ use crate::storage::Inode;
 use crate::timers::TimerId;
 use crate::wait::Source;
 pub(crate) use epoll::{Epoll, Interest};
-pub(crate) use streams::{PassedSocket, Stream, Streams};
+pub(crate) use named_pipes::{NamedPipe, PipeEnd};
+pub(crate) use streams::{PassedSocket, Stream, StreamKind, Streams};
 pub(crate) use table::Table;
 
 /// The events of poll(2), which epoll shares.
@@ -106,8 +109,8 @@ pub(crate) struct OpenFile {
     pub copy: File,
     pub inode: Rc<Inode>,
     pub on_disk: Option<OnDisk>,
-    /// Set if it was opened with `O_SYNC` or `O_DSYNC`, which the kernel was not told.
-    pub syncs_writes: Cell<bool>,
+    /// Those of its flags that the kernel was not told.
+    pub hidden_flags: Cell<i32>,
     /// The entries of a folder that is being listed.
     pub listing: RefCell<Option<Listing>>,
 }

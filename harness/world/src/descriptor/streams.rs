@@ -1,5 +1,6 @@
 //! Pipes and Unix sockets. The kernel keeps them, and the world looks at them through copies of their descriptors.
 
+use std::collections::VecDeque;
 use std::io::IoSliceMut;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::rc::Rc;
@@ -13,17 +14,47 @@ use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
 use nix::sys::socket::{MsgFlags, SockType, UnixCredentials, getsockopt, recvmsg, sockopt};
 use nix::sys::stat::fstat;
 
-use super::{Description, DescriptionId, Kind, events};
+use super::named_pipes::Opener;
+use super::{Description, DescriptionId, Kind, NamedPipe, PipeEnd, events, path_of};
 use crate::abi::Timeval;
 use crate::halt::Halt;
+use crate::process::ThreadId;
 use crate::time;
 use crate::wait::Source;
 
+/// The two events of a rename follow each other closely, so few cookies need to be remembered.
+const MAX_COOKIES: usize = 256;
+
 pub(crate) struct Stream {
     pub copy: OwnedFd,
+    pub kind: StreamKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StreamKind {
+    Pipe,
+    Inotify,
+    /// A Unix socket, or any other object of the kernel that can make a reader wait.
+    Other,
 }
 
 impl Stream {
+    pub(crate) fn new(copy: OwnedFd, stat: &libc::stat) -> Stream {
+        let kind = match stat.st_mode & libc::S_IFMT {
+            libc::S_IFIFO => StreamKind::Pipe,
+            libc::S_IFSOCK => StreamKind::Other,
+            _ if path_of(&copy).as_os_str() == "anon_inode:inotify" => StreamKind::Inotify,
+            _ => StreamKind::Other,
+        };
+        Stream { copy, kind }
+    }
+
+    /// Returns false if it was not opened for the direction of this event, which it then never has.
+    pub(crate) fn is_open_for(&self, event: u32) -> bool {
+        let other = if event == events::READABLE { libc::O_WRONLY } else { libc::O_RDONLY };
+        fcntl(&self.copy, FcntlArg::F_GETFL).is_ok_and(|flags| flags & libc::O_ACCMODE != other)
+    }
+
     pub(crate) fn readiness(&self) -> u32 {
         let wanted = events::READABLE | events::WRITABLE | events::URGENT | events::READ_HANG_UP;
         let mut polled = [PollFd::new(self.copy.as_fd(), PollFlags::from_bits_retain(wanted as i16))];
@@ -57,7 +88,7 @@ impl Stream {
             && !self.has_descriptors_within(length)
     }
 
-    fn queued_bytes(&self) -> usize {
+    pub(crate) fn queued_bytes(&self) -> usize {
         rustix::io::ioctl_fionread(&self.copy).unwrap_or_default() as usize
     }
 
@@ -94,7 +125,13 @@ pub(crate) struct Streams {
     is_touched: bool,
     /// Set once a program has used inotify, whose stream can change with any call, also with one that the world does not see.
     watches_files: bool,
+    /// The kernel's cookies of the last renames that inotify has reported, and the number of all.
+    cookies: VecDeque<u32>,
+    renames: u32,
     in_flight: Vec<PassedSocket>,
+    /// Set once a program has made a named pipe. Only then does the world look at each file that is opened.
+    has_named_pipes: bool,
+    openers: Vec<Opener>,
 }
 
 /// One of the world's sockets that is being passed over a Unix socket.
@@ -122,12 +159,21 @@ impl PassedSocket {
 impl Streams {
     pub(crate) fn new() -> Result<Streams, Halt> {
         let epoll = Epoll::new(EpollCreateFlags::EPOLL_CLOEXEC).map_err(Halt::at("watch pipes"))?;
-        Ok(Streams { epoll, is_touched: false, watches_files: false, in_flight: Vec::new() })
+        Ok(Streams {
+            epoll,
+            is_touched: false,
+            watches_files: false,
+            cookies: VecDeque::new(),
+            renames: 0,
+            in_flight: Vec::new(),
+            has_named_pipes: false,
+            openers: Vec::new(),
+        })
     }
 
     /// Watches a description that is new, if it is a stream.
     pub(crate) fn add(&self, description: &Description) {
-        let Kind::Stream(Stream { copy }) = &description.kind else { return };
+        let Kind::Stream(Stream { copy, .. }) = &description.kind else { return };
         let flags = EpollFlags::EPOLLIN | EpollFlags::EPOLLOUT | EpollFlags::EPOLLRDHUP | EpollFlags::EPOLLET;
         let mut event = EpollEvent::new(flags, description.id.0);
 
@@ -149,6 +195,57 @@ impl Streams {
 
     pub(crate) fn note_inotify(&mut self) {
         self.watches_files = true;
+    }
+
+    /// Returns the number that programs see of a cookie, which joins the two events of a rename (inotify(7)). The kernel
+    /// counts those of the whole machine.
+    pub(crate) fn number_of_cookie(&mut self, cookie: u32) -> u32 {
+        if let Some(age) = self.cookies.iter().position(|known| *known == cookie) {
+            return self.renames - age as u32;
+        }
+
+        self.cookies.push_front(cookie);
+        self.cookies.truncate(MAX_COOKIES);
+        self.renames += 1;
+        self.renames
+    }
+
+    pub(crate) fn note_named_pipe(&mut self) {
+        self.has_named_pipes = true;
+    }
+
+    pub(crate) fn has_named_pipes(&self) -> bool {
+        self.has_named_pipes
+    }
+
+    /// Notes that a thread wants an end of a named pipe, unless it waits for that already. Returns true if it can have it.
+    pub(crate) fn begin_opening(&mut self, thread: ThreadId, pipe: &NamedPipe, end: PipeEnd) -> Result<bool, Errno> {
+        if let Some(known) = self.openers.iter().find(|opener| opener.thread == thread) {
+            return Ok(known.is_met);
+        }
+
+        let opener = Opener::new(thread, pipe, end)?;
+        let is_met = opener.is_met;
+        self.openers.push(opener);
+        Ok(is_met)
+    }
+
+    /// Notes that an end of a named pipe was opened, and returns the threads that have waited for it.
+    pub(crate) fn meet(&mut self, pipe: &NamedPipe, end: PipeEnd) -> Vec<ThreadId> {
+        let mut threads = Vec::new();
+        for opener in self.openers.iter_mut().filter(|opener| opener.waits_for(pipe, end)) {
+            opener.is_met = true;
+            threads.push(opener.thread);
+        }
+        threads
+    }
+
+    /// Notes that the call of a thread has ended, in whichever way.
+    pub(crate) fn end_opening(&mut self, thread: ThreadId) {
+        if let Some(place) = self.openers.iter().position(|opener| opener.thread == thread) {
+            self.openers.remove(place);
+            self.touch();
+        }
     }
 
     pub(crate) fn note_departure(&mut self, sockets: Vec<PassedSocket>) {

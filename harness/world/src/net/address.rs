@@ -61,7 +61,7 @@ impl Family {
     }
 
     /// Returns an address as a socket of this family shows it.
-    pub(super) fn express(self, ip: IpAddr) -> IpAddr {
+    pub(crate) fn express(self, ip: IpAddr) -> IpAddr {
         match (self, ip) {
             (Family::Ipv4, IpAddr::V6(_)) => unreachable!("no IPv6 packet reaches a socket of IPv4"),
             (Family::Ipv6, IpAddr::V4(ip)) => ip.to_ipv6_mapped().into(),

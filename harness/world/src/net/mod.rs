@@ -4,8 +4,10 @@
 //! and meet the faults of their link. Those within a host arrive before its next call, as on Linux.
 
 mod address;
+mod claims;
 pub(crate) mod interfaces;
 mod link;
+pub(crate) mod netlink;
 mod options;
 pub(crate) mod table;
 mod tcp;
@@ -25,11 +27,13 @@ use rustc_hash::FxHashMap;
 
 use crate::time::Agenda;
 pub(crate) use address::Family;
+use claims::{Claim, Claims};
 use link::Wires;
 use options::Options;
+pub(crate) use options::{Honour, name_of_option};
 use tcp::{Connection, Listener, Segment};
-pub(crate) use udp::Datagram;
 use udp::Mailbox;
+pub(crate) use udp::{Arrival, Datagram};
 
 /// The ports that a socket gets if it asks for none (`ip_local_port_range`).
 const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
@@ -55,6 +59,7 @@ pub(crate) struct Network {
     last_socket: u64,
     /// The sockets that were bound to each port, oldest first.
     ports: FxHashMap<Port, Vec<SocketId>>,
+    claims: Claims,
     connections: FxHashMap<Ends, SocketId>,
     /// The last ephemeral port of each host.
     last_ports: Vec<u16>,
@@ -81,6 +86,12 @@ struct Ends {
     host: Host,
     local: SocketAddr,
     peer: SocketAddr,
+}
+
+impl Ends {
+    fn port(self) -> Port {
+        Port { host: self.host, protocol: Protocol::Tcp, number: self.local.port() }
+    }
 }
 
 struct Socket {
@@ -122,6 +133,7 @@ enum Payload {
 enum Event {
     Arrival(Box<Packet>),
     Retransmission(SocketId),
+    DelayedAcknowledgement(SocketId),
     KeepAlive(SocketId),
 }
 
@@ -153,6 +165,7 @@ impl Network {
             sockets: BTreeMap::new(),
             last_socket: 0,
             ports: FxHashMap::default(),
+            claims: Claims::default(),
             connections: FxHashMap::default(),
             last_ports: vec![*EPHEMERAL_PORTS.start(); nodes + 1],
             wires: Wires::new(seed),
@@ -180,6 +193,7 @@ impl Network {
                 Some(Event::Arrival(packet)) if self.wires.is_cut(packet.sender, packet.receiver) => {}
                 Some(Event::Arrival(packet)) => self.arrive(*packet),
                 Some(Event::Retransmission(id)) => self.retransmit(id),
+                Some(Event::DelayedAcknowledgement(id)) => self.acknowledge_now(id),
                 Some(Event::KeepAlive(id)) => self.keep_alive(id),
                 None => return,
             }
@@ -355,7 +369,11 @@ impl Network {
         }
 
         let port = Port { host, protocol, number: address.port() };
-        if self.is_taken(id, port, address.ip()) {
+
+        // A port that the host chooses is as good as free, since it takes the one that was not used for longest.
+        let is_claimed = requested.port() != 0
+            && self.claims.stand_against(port, Claim::of(self.socket(id), address.ip()), self.now);
+        if is_claimed || self.is_taken(id, port, address.ip()) {
             return Err(Errno::EADDRINUSE);
         }
 
@@ -371,15 +389,10 @@ impl Network {
 
     /// Returns true if another socket keeps this one from an address (socket(7), `SO_REUSEADDR`).
     fn is_taken(&self, id: SocketId, port: Port, address: IpAddr) -> bool {
-        let own = &self.socket(id).options;
+        let own = Claim::of(self.socket(id), address);
         let conflicts = |other: &Socket| {
-            let other_address = other.local.expect("it is bound").ip();
-            let overlaps = other.accepts(address) || covers(address, own.is_ipv6_only(), other_address);
-
-            let shares_port = own.reuses_port() && other.options.reuses_port();
-            let listens = matches!(other.role, Role::Listener(_));
-            let shares_address = own.reuses_address() && other.options.reuses_address() && !listens;
-            overlaps && !shares_port && !shares_address
+            let claim = Claim::of(other, other.local.expect("it is bound").ip());
+            own.conflicts_with(claim, matches!(other.role, Role::Listener(_)))
         };
 
         let others = self.ports.get(&port).into_iter().flatten().filter(|other| **other != id);

@@ -168,7 +168,7 @@ fn a_multicast_reaches_the_members_that_are_not_cut_off() {
     }
 
     net.wires.cut = [(0, 2)].into();
-    net.send_datagram(sockets[0], Some(group), b"hello".to_vec()).expect("it is sent");
+    net.send_datagram(sockets[0], None, Some(group), b"hello".to_vec()).expect("it is sent");
     run(&mut net, SECOND);
     assert_eq!(sockets.map(|socket| net.unread_bytes(socket)), [5, 5, 0, 0]);
 }

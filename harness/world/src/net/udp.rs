@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use grudge_linux::net::address::address_of;
 use nix::errno::Errno;
@@ -28,9 +29,18 @@ pub(super) struct Mailbox {
 
 #[derive(Clone)]
 pub(crate) struct Datagram {
-    /// Its sender; none for the empty one that ends the input.
-    pub from: Option<SocketAddr>,
+    /// None for the empty one that ends the input.
+    pub arrival: Option<Arrival>,
     pub bytes: Vec<u8>,
+}
+
+/// How a datagram has come to its socket.
+#[derive(Clone)]
+pub(crate) struct Arrival {
+    pub from: SocketAddr,
+    pub to: IpAddr,
+    /// The time of the world.
+    pub time: Duration,
 }
 
 /// Returns true for an address of IPv4 that is a group, or that of all hosts.
@@ -91,7 +101,14 @@ impl Network {
         if length > MAX_DATAGRAM_BYTES { Err(Errno::EMSGSIZE) } else { Ok(()) }
     }
 
-    pub(crate) fn send_datagram(&mut self, id: SocketId, to: Option<SocketAddr>, bytes: Vec<u8>) -> Result<(), Errno> {
+    /// Sends a datagram, from another address of its host if `source` is given.
+    pub(crate) fn send_datagram(
+        &mut self,
+        id: SocketId,
+        source: Option<IpAddr>,
+        to: Option<SocketAddr>,
+        bytes: Vec<u8>,
+    ) -> Result<(), Errno> {
         let peer = to.or(self.mailbox(id).peer).ok_or(Errno::EDESTADDRREQ)?;
         if let Some(error) = self.socket_mut(id).error.take() {
             return Err(error);
@@ -101,7 +118,14 @@ impl Network {
             return self.send_to_all(id, peer, &bytes);
         }
 
-        let (ends, receiver) = self.path_to(id, peer)?;
+        let (mut ends, receiver) = self.path_to(id, peer)?;
+        if let Some(source) = source {
+            if source.is_ipv4() != peer.is_ipv4() || self.route(ends.host, source) != Ok(ends.host) {
+                return Err(Errno::EINVAL);
+            }
+            ends.local.set_ip(source);
+        }
+
         self.transmit(ends, receiver, Payload::Datagram(bytes));
         Ok(())
     }
@@ -134,7 +158,7 @@ impl Network {
                 mailbox.queued_bytes -= datagram.bytes.len() + OVERHEAD_BYTES;
                 Ok(datagram)
             }
-            None if mailbox.is_read_shut => Ok(Datagram { from: None, bytes: Vec::new() }),
+            None if mailbox.is_read_shut => Ok(Datagram { arrival: None, bytes: Vec::new() }),
             None => Err(Errno::EAGAIN),
         }
     }
@@ -152,7 +176,7 @@ impl Network {
         let address = ends.local.ip();
         if !is_for_many(address) {
             return match self.receiver_of(ends, Protocol::Udp, is_open_to_peer) {
-                Some(id) => self.put_in_mailbox(id, ends.peer, bytes),
+                Some(id) => self.put_in_mailbox(id, ends, bytes),
                 None => self.transmit(ends, sender, Payload::Unreachable),
             };
         }
@@ -164,17 +188,18 @@ impl Network {
                 && is_open_to_peer(socket)
                 && (!address.is_multicast() || socket.options.has_group())
             {
-                self.put_in_mailbox(id, ends.peer, bytes.clone());
+                self.put_in_mailbox(id, ends, bytes.clone());
             }
         }
     }
 
-    fn put_in_mailbox(&mut self, id: SocketId, from: SocketAddr, bytes: Vec<u8>) {
+    fn put_in_mailbox(&mut self, id: SocketId, ends: Ends, bytes: Vec<u8>) {
+        let arrival = Some(Arrival { from: ends.peer, to: ends.local.ip(), time: self.now });
         let room = self.socket(id).options.receive_buffer();
         let mailbox = self.mailbox(id);
         if mailbox.queued_bytes < room {
             mailbox.queued_bytes += bytes.len() + OVERHEAD_BYTES;
-            mailbox.queue.push_back(Datagram { from: Some(from), bytes });
+            mailbox.queue.push_back(Datagram { arrival, bytes });
             self.changed.push(id);
         }
     }

@@ -10,7 +10,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{NamespaceId, Process, ProcessId, Processes, Thread, ThreadId};
+use super::{Monitor, NamespaceId, Process, ProcessId, Processes, Thread, ThreadId};
 use crate::arch::CallRegisters;
 use crate::descriptor::Table;
 use crate::halt::Halt;
@@ -44,6 +44,8 @@ impl Process {
             threads: Vec::new(),
             descriptors: Rc::new(descriptors),
             image,
+            monitor: Monitor::Unknown,
+            has_protected_mapping: false,
             fault_action: None,
             is_stopped: false,
             unreported_signal: None,
@@ -123,6 +125,7 @@ impl Processes {
             Process::new(pid, parent.machine, parent.descriptors.fork(pid)?, Rc::clone(&parent.image), now)?;
         child.namespaces = parent.namespaces.clone();
         child.fault_action = parent.fault_action;
+        child.has_protected_mapping = parent.has_protected_mapping;
         child.creator = Some(creator);
         child.vfork_parent = is_vfork.then_some(creator);
 

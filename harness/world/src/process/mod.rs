@@ -3,6 +3,7 @@
 mod family;
 mod fault_action;
 mod lookup;
+mod monitor;
 mod signals;
 mod thread;
 
@@ -19,6 +20,7 @@ use crate::machine::MachineId;
 use crate::tracee::{Image, Tracee};
 pub(crate) use family::Death;
 use fault_action::FaultAction;
+pub(crate) use monitor::Monitor;
 pub(crate) use signals::Delivery;
 pub(crate) use thread::{Spin, Thread};
 
@@ -54,6 +56,9 @@ pub(crate) struct Process {
     threads: Vec<ThreadId>,
     descriptors: Rc<Table>,
     image: Rc<Image>,
+    pub monitor: Monitor,
+    /// Set if it has a shared mapping of a file on a disk that it could make writable.
+    pub has_protected_mapping: bool,
     /// Its action for SIGSEGV.
     fault_action: Option<FaultAction>,
     /// Set from a SIGSTOP to a SIGCONT.
@@ -144,6 +149,8 @@ impl Process {
     /// Notes that it has executed a program. Of the actions for signals, only ignoring outlasts that (execve(2)).
     pub(crate) fn begin_program(&mut self, image: Image) {
         self.image = Rc::new(image);
+        self.monitor = Monitor::Unknown;
+        self.has_protected_mapping = false;
         self.is_starting = false;
         self.fault_action.take_if(|action| !action.ignores());
     }

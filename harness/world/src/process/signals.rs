@@ -98,6 +98,15 @@ impl Processes {
         self.note_signal(scheduler, process, Some(id), signal);
     }
 
+    /// Returns true if the last signal of a timer has not been taken yet by its process, or by the thread that it is for.
+    pub(crate) fn is_queued(&self, process: ProcessId, thread: Option<ThreadId>, info: &TimerSignal) -> bool {
+        let thread = thread.unwrap_or(self.process(process).threads[0]);
+        let queued = self.threads.get(&thread).and_then(|thread| thread.tracee().queued_signals().ok());
+
+        // The number of a timer lies where that of a child does.
+        queued.into_iter().flatten().any(|other| other.head.code == libc::SI_TIMER && other.head.child == info.timer)
+    }
+
     /// Sends the signal of a timer to a process, or to one thread of it unless that has ended.
     pub(crate) fn queue_signal(
         &mut self,
@@ -178,10 +187,18 @@ impl Processes {
     }
 
     fn continue_process(&mut self, scheduler: &mut Scheduler, id: ProcessId) {
+        let was_stopped = self.process(id).is_stopped;
         self.set_stopped(scheduler, id, libc::SIGCONT);
-        for thread in &self.process(id).threads {
-            if scheduler.is(*thread, ThreadState::Stopped) {
-                scheduler.make_ready(*thread);
+
+        for id in self.process(id).threads.clone() {
+            let thread = self.thread_mut(id);
+            if was_stopped && thread.wait_ends_at_stop {
+                thread.was_continued = true;
+                scheduler.wake(id);
+            }
+
+            if scheduler.is(id, ThreadState::Stopped) {
+                scheduler.make_ready(id);
             }
         }
     }

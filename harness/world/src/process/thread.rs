@@ -24,6 +24,8 @@ pub(crate) struct Thread {
     registers: Registers,
     /// The call at which it stands, unless that was answered.
     call: Option<CallState>,
+    /// The state with which its last call begins if it makes that again.
+    repetition: Option<CallState>,
     /// Set if its last `clone` was for a thread, and not for a process.
     makes_thread: bool,
     /// The word that is cleared when it ends (set_tid_address(2)).
@@ -38,6 +40,12 @@ pub(crate) struct Thread {
     pub(super) wait_mask: Pointer<SignalSet>,
     /// The registers with which the kernel restarts or fails the call that a signal has interrupted.
     pub(super) interrupted: Option<Registers>,
+    /// Set while it waits in a call that fails if its process is stopped and continued.
+    pub(super) wait_ends_at_stop: bool,
+    /// Set if that has happened.
+    pub(super) was_continued: bool,
+    /// The signal with which it goes on at its next turn, or 0.
+    deferred_signal: i32,
     /// Set while a SIGSTOP is pending that was only meant to interrupt it.
     is_to_be_stopped: bool,
 }
@@ -58,6 +66,7 @@ impl Thread {
             ids: Vec::new(),
             registers: tracee.registers()?.without_call(),
             call: None,
+            repetition: None,
             makes_thread: false,
             clear_on_exit: Pointer::NULL,
             spin: None,
@@ -66,6 +75,9 @@ impl Thread {
             may_have_signal: false,
             wait_mask: Pointer::NULL,
             interrupted: None,
+            wait_ends_at_stop: false,
+            was_continued: false,
+            deferred_signal: 0,
             is_to_be_stopped: false,
         })
     }
@@ -125,8 +137,11 @@ impl Thread {
     pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Result<Duration, Halt> {
         assert!(self.call.is_none(), "a thread goes on only after its call has ended");
 
-        self.registers = self.tracee.registers()?;
-        self.call = Some(CallState::default());
+        let before = std::mem::replace(&mut self.registers, self.tracee.registers()?);
+
+        // The handler of a signal may make other calls first.
+        let is_same = before.call_number() == self.registers.call_number() && before.stack() == self.registers.stack();
+        self.call = Some(self.repetition.take().filter(|_| is_same).unwrap_or_default());
         self.interrupted = None;
         Ok(self.pace.begin_call(is_of_harness))
     }
@@ -137,9 +152,20 @@ impl Thread {
     }
 
     /// Keeps the state of its call for the next evaluation.
-    pub(crate) fn begin_wait(&mut self, state: CallState) {
+    pub(crate) fn begin_wait(&mut self, state: CallState, ends_at_stop: bool) {
         *self.call.as_mut().expect("a thread waits in a call") = state;
+        self.wait_ends_at_stop = ends_at_stop;
         self.pace.begin_wait();
+    }
+
+    /// Notes that it is about to make its call again.
+    pub(crate) fn expect_repetition(&mut self, state: CallState) {
+        self.repetition = Some(state);
+    }
+
+    /// Returns true if its process was stopped and continued during a wait that ends by that.
+    pub(crate) fn was_continued(&self) -> bool {
+        self.was_continued
     }
 
     /// Notes that its call was answered. Returns the time for which it has to sleep, if it seems to poll.
@@ -147,6 +173,8 @@ impl Thread {
         assert!(self.call.take().is_some(), "a call ends once");
 
         self.wait_mask = Pointer::NULL;
+        self.wait_ends_at_stop = false;
+        self.was_continued = false;
         self.pace.end_call(was_idle)
     }
 
@@ -176,6 +204,19 @@ impl Thread {
     }
 
     // ---- cycles
+
+    /// Counts an emulated instruction or a signal. Returns the time for which it has to sleep, if it has to give way.
+    pub(crate) fn note_trap(&mut self) -> Option<Duration> {
+        self.pace.note_trap()
+    }
+
+    pub(crate) fn defer_signal(&mut self, signal: i32) {
+        self.deferred_signal = signal;
+    }
+
+    pub(crate) fn take_deferred_signal(&mut self) -> i32 {
+        std::mem::take(&mut self.deferred_signal)
+    }
 
     pub(crate) fn take_spin(&mut self) -> Option<Spin> {
         self.spin.take()

@@ -15,6 +15,9 @@ const IDLE_CALLS: u32 = 16;
 const IDLE_STEP: Duration = Duration::from_micros(10);
 const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
 
+/// The emulated instructions and signals in a row that count as one such call.
+const TRAPS_PER_IDLE_CALL: u32 = 200;
+
 /// A node that loses so much time in these two ways may have had real work, such as a long log to replay.
 const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
 
@@ -25,12 +28,15 @@ pub(crate) struct Pace {
     busy_calls: u32,
     /// The last of them in a row that have found nothing to do.
     idle_calls: u32,
+    /// Its emulated instructions and signals since its last call.
+    traps: u32,
 }
 
 impl Pace {
     /// Counts a call that begins, and returns the time that it takes. More than [`CALL_TIME`] is a delay.
     pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Duration {
         self.busy_calls = self.busy_calls.saturating_add(1);
+        self.traps = 0;
 
         // The harness may be busy for long with a loop that ends, but must not stop the time for ever.
         match self.busy_calls {
@@ -50,6 +56,13 @@ impl Pace {
 
         let beyond = self.idle_calls.checked_sub(IDLE_CALLS)?;
         Some((IDLE_STEP * (beyond + 1)).min(MAX_IDLE_SLEEP))
+    }
+
+    /// Counts an emulated instruction or a signal. Returns the time for which the thread has to sleep, if it has to give
+    /// way; that may be none at all.
+    pub(crate) fn note_trap(&mut self) -> Option<Duration> {
+        self.traps = (self.traps + 1) % TRAPS_PER_IDLE_CALL;
+        (self.traps == 0).then(|| self.end_call(true).unwrap_or_default())
     }
 
     pub(crate) fn idle_calls(self) -> u32 {

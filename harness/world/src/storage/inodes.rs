@@ -12,9 +12,12 @@ use nix::libc;
 use nix::sys::stat::fstat;
 use rustc_hash::FxHashMap;
 
+use super::devices::{Device, Devices};
 use crate::abi::Timespec;
+use crate::arch::PAGE_BYTES;
 use crate::halt::Halt;
 use crate::process::NamespaceId;
+use crate::time;
 
 /// A pipe or socket keeps its number at least until so many others have been looked at.
 const MAX_RECENT: usize = 14_000;
@@ -24,8 +27,35 @@ const MAX_RECENT: usize = 14_000;
 pub(crate) struct Inode {
     /// The number that it has got when a program first asked for it.
     pub(super) number: Cell<Option<u64>>,
-    /// The time of its last change by the clock of the machine that made it; none if it was not changed in this run.
-    pub modified: Cell<Option<Duration>>,
+    /// Its times by the clock of the machine that set them; none for one that was not set in this run.
+    pub accessed: Cell<Option<Timespec>>,
+    pub modified: Cell<Option<Timespec>>,
+    pub changed: Cell<Option<Timespec>>,
+    /// At most so many of its bytes are no hole; none if that is not known. The kernel's count of blocks does not repeat.
+    pub filled: Cell<Option<u64>>,
+}
+
+/// The times of a file (inode(7)).
+pub(crate) struct Times {
+    pub accessed: Timespec,
+    pub modified: Timespec,
+    pub changed: Timespec,
+}
+
+impl Inode {
+    /// Notes a read. As with `relatime`, only the first after a change counts.
+    pub(crate) fn note_read(&self, now: Timespec) {
+        let order = |time: Timespec| (time.seconds, time.nanoseconds);
+        if self.changed.get().is_some() && self.accessed.get().map(order) <= self.changed.get().map(order) {
+            self.accessed.set(Some(now));
+        }
+    }
+
+    /// Notes that so many bytes get blocks.
+    pub(crate) fn fill(&self, bytes: u64) {
+        let whole_pages = bytes.div_ceil(PAGE_BYTES).saturating_mul(PAGE_BYTES);
+        self.filled.set(self.filled.get().map(|filled| filled.saturating_add(whole_pages)));
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -40,11 +70,10 @@ struct Key {
 pub(crate) struct Inodes {
     known: FxHashMap<Key, Rc<Inode>>,
     unnamed: Unnamed,
-    /// The device of the run's folder, which outlasts all containers.
-    lasting_device: u64,
+    devices: Devices,
     /// The real time at which the world began.
     started: Duration,
-    epoch: Duration,
+    epoch: Timespec,
 }
 
 /// The pipes and sockets that programs have looked at. The world does not see each of them end, so it forgets those that
@@ -66,11 +95,12 @@ impl Unnamed {
 impl Inodes {
     /// Counts all files in the run's folder as written at the beginning of the world.
     pub(super) fn new(folder: &Path, epoch: Duration) -> Result<Inodes, Halt> {
-        let lasting_device = folder.metadata().map_err(Halt::at("read the run's folder"))?.dev();
+        let devices = Devices::new(folder.metadata().map_err(Halt::at("read the run's folder"))?.dev());
         let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let unnamed = Unnamed::new().map_err(Halt::at("make a pipe and a socket"))?;
 
-        let mut inodes = Inodes { known: FxHashMap::default(), unnamed, lasting_device, started, epoch };
+        let mut inodes =
+            Inodes { known: FxHashMap::default(), unnamed, devices, started, epoch: time::timespec(epoch) };
         inodes.add_folder(folder);
         Ok(inodes)
     }
@@ -87,9 +117,27 @@ impl Inodes {
         }
     }
 
-    fn key(&self, container: NamespaceId, device: u64, inode: u64) -> Key {
-        let container = if device == self.lasting_device { None } else { Some(container) };
+    pub(crate) fn epoch(&self) -> Timespec {
+        self.epoch
+    }
+
+    pub(super) fn device(&mut self, container: NamespaceId, device: u64) -> Device {
+        self.devices.of(container, device)
+    }
+
+    fn key(&mut self, container: NamespaceId, device: u64, inode: u64) -> Key {
+        let container = if self.device(container, device).is_lasting { None } else { Some(container) };
         Key { container, device, inode }
+    }
+
+    /// Gives a file of a new container the record that it had in an earlier one, unless it has got another already.
+    pub(super) fn restore(&mut self, container: NamespaceId, stat: &libc::stat, inode: &Rc<Inode>) {
+        let key = self.key(container, stat.st_dev, stat.st_ino);
+        let known = self.known.entry(key).or_default();
+
+        if known.changed.get().is_none() {
+            *known = Rc::clone(inode);
+        }
     }
 
     /// Returns the record of a file that a process of this container has.
@@ -112,36 +160,52 @@ impl Inodes {
     }
 
     pub(super) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {
-        Rc::clone(self.known.entry(self.key(container, device, inode)).or_default())
+        let key = self.key(container, device, inode);
+        Rc::clone(self.known.entry(key).or_default())
     }
 
     /// Forgets a file that has lost its last name, or the one whose number a new file has got.
     pub(super) fn forget(&mut self, container: NamespaceId, stat: &libc::stat) {
-        self.known.remove(&self.key(container, stat.st_dev, stat.st_ino));
+        let key = self.key(container, stat.st_dev, stat.st_ino);
+        self.known.remove(&key);
     }
 
     pub(super) fn forget_container(&mut self, container: NamespaceId) {
         self.known.retain(|key, _| key.container != Some(container));
+        self.devices.forget(container);
     }
 
     /// Returns true for a regular file that the real machine has had before the run.
     pub(crate) fn is_input(&self, inode: &Inode, stat: &libc::stat) -> bool {
-        // The files of the kernel have no blocks, and the time at which they were first looked at.
-        stat.st_mode & libc::S_IFMT == libc::S_IFREG && stat.st_blocks > 0 && self.is_untouched(inode, stat)
+        has_content(stat) && self.is_untouched(inode, stat)
     }
 
     /// Returns true if a file of any type has not changed since the world began.
     pub(crate) fn is_untouched(&self, inode: &Inode, stat: &libc::stat) -> bool {
-        let changed = crate::time::of_timespec(Timespec { seconds: stat.st_ctime, nanoseconds: stat.st_ctime_nsec })
-            .unwrap_or_default();
-        inode.modified.get().is_none() && changed < self.started
+        let changed = Timespec { seconds: stat.st_ctime, nanoseconds: stat.st_ctime_nsec };
+        inode.modified.get().is_none() && self.is_before_the_run(changed)
     }
 
-    /// Returns the time at which a file was last changed. An input keeps its own, by which Python checks its caches.
-    pub(crate) fn modified(&self, inode: &Inode, stat: &libc::stat) -> Timespec {
-        if self.is_input(inode, stat) {
-            return Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec };
-        }
-        crate::time::timespec(inode.modified.get().unwrap_or(self.epoch))
+    fn is_before_the_run(&self, real: Timespec) -> bool {
+        time::of_timespec(real).unwrap_or_default() < self.started
     }
+
+    /// Returns the times of a file. One of the real machine keeps its own, by which Python checks its caches.
+    pub(crate) fn times(&self, inode: &Inode, stat: &libc::stat) -> Times {
+        let real = Timespec { seconds: stat.st_mtime, nanoseconds: stat.st_mtime_nsec };
+        let is_own = inode.modified.get().is_none() && has_content(stat) && self.is_before_the_run(real);
+        let original = if is_own { real } else { self.epoch };
+
+        Times {
+            accessed: inode.accessed.get().unwrap_or(original),
+            modified: inode.modified.get().unwrap_or(original),
+            changed: inode.changed.get().unwrap_or(original),
+        }
+    }
+}
+
+/// Returns true for a regular file with blocks. The files of the kernel have none, and the time at which they were first
+/// looked at.
+fn has_content(stat: &libc::stat) -> bool {
+    stat.st_mode & libc::S_IFMT == libc::S_IFREG && stat.st_blocks > 0
 }

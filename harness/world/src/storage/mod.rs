@@ -1,5 +1,7 @@
 //! What the world knows of files: their numbers and times, and the disks that faults can hit.
 
+mod changed_files;
+mod devices;
 mod inodes;
 
 use std::io;
@@ -9,20 +11,28 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use grudge_linux::disk::{DiskPath, SimulatedDisk};
+use nix::errno::Errno;
 use nix::libc;
+use nix::sys::stat::lstat;
+use nix::unistd::Pid;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::calls::Call;
+use crate::descriptor::OnDisk;
 use crate::halt::Halt;
 use crate::machine::{MachineId, Stream};
 use crate::process::NamespaceId;
 use crate::settings::Settings;
-use crate::time::ClockKind;
-pub(crate) use inodes::{Inode, Inodes};
+use changed_files::ChangedFiles;
+pub(crate) use inodes::{Inode, Inodes, Times};
 
 /// The time of an fsync on a healthy disk, in nanoseconds.
 const SYNC_TIME: Range<u64> = 200_000..1_500_000;
+
+/// The interval at which a disk looks for changes through mappings: that at which Linux writes back
+/// (`dirty_writeback_centisecs`).
+const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The files of all machines.
 pub(crate) struct Storage {
@@ -30,6 +40,8 @@ pub(crate) struct Storage {
     /// One for each machine.
     drives: Vec<Drive>,
     activity: Activity,
+    /// The time at which the disks next look at the files that are mapped.
+    next_look: Duration,
 }
 
 struct Drive {
@@ -38,6 +50,9 @@ struct Drive {
     disk: Option<SimulatedDisk>,
     /// The number of files to which the machine has given a number.
     numbered: u64,
+    changed: ChangedFiles,
+    /// The container in which the machine has last begun a program.
+    container: Option<NamespaceId>,
 }
 
 /// What has happened to files in the present step.
@@ -52,8 +67,10 @@ impl Storage {
     pub(crate) fn new(settings: &Settings, machines: usize) -> Result<Storage, Halt> {
         let inodes = Inodes::new(&settings.folder, settings.epoch)?;
         let rngs = (0..machines).map(|index| Stream::Disk(MachineId(index)).of(settings.seed));
-        let drives = rngs.map(|rng| Drive { rng, disk: None, numbered: 0 }).collect();
-        Ok(Storage { inodes, drives, activity: Activity::default() })
+        let drives = rngs
+            .map(|rng| Drive { rng, disk: None, numbered: 0, changed: ChangedFiles::default(), container: None })
+            .collect();
+        Ok(Storage { inodes, drives, activity: Activity::default(), next_look: Duration::ZERO })
     }
 
     // ---- numbers and times
@@ -98,10 +115,50 @@ impl Storage {
         self.number_of(call, &inode)
     }
 
-    /// Gives a file or folder the present time of the caller's machine.
+    /// Returns the number that programs see of the file system of a file.
+    pub(crate) fn device_of(&mut self, call: &Call, stat: &libc::stat) -> u64 {
+        self.inodes.device(call.container, stat.st_dev).number
+    }
+
+    /// Notes that the content of a file or folder changes now, by the clock of the caller's machine.
     pub(crate) fn touch(&mut self, call: &Call, inode: &Rc<Inode>) {
-        inode.modified.set(Some(call.read_clock(ClockKind::Wall)));
+        inode.modified.set(Some(call.time_of_day()));
+        inode.changed.set(Some(call.time_of_day()));
         self.activity.written.push(Rc::clone(inode));
+    }
+
+    /// Returns the record of a file that the caller changes, and keeps it for the next start of its node. `path` is called
+    /// only if that needs it.
+    pub(crate) fn lasting_inode(
+        &mut self,
+        call: &Call,
+        stat: &libc::stat,
+        path: impl FnOnce() -> PathBuf,
+    ) -> Rc<Inode> {
+        let inode = self.inode(call, stat);
+        if !call.is_of_harness && stat.st_nlink > 0 && !self.inodes.device(call.container, stat.st_dev).is_lasting {
+            self.changed_files(call).insert(path(), Rc::clone(&inode));
+        }
+        inode
+    }
+
+    pub(crate) fn changed_files(&mut self, call: &Call) -> &mut ChangedFiles {
+        &mut self.drives[call.machine.0].changed
+    }
+
+    /// Notes that a process of a node begins a program. The first of a container finds the files as the last has left them.
+    pub(crate) fn begin_program(&mut self, machine: MachineId, container: NamespaceId, process: Pid) {
+        let drive = &mut self.drives[machine.0];
+        if drive.container.replace(container) == Some(container) {
+            return;
+        }
+
+        let root = PathBuf::from(format!("/proc/{process}/root"));
+        for (path, inode) in drive.changed.all() {
+            if let Ok(stat) = lstat(&root.join(path.strip_prefix("/").unwrap_or(path))) {
+                self.inodes.restore(container, &stat, inode);
+            }
+        }
     }
 
     /// Forgets a file that has lost its last name, or the one whose number a new file has got.
@@ -159,6 +216,23 @@ impl Storage {
             return Duration::ZERO;
         }
         Duration::from_nanos(self.drives[call.machine.0].rng.random_range(SYNC_TIME))
+    }
+
+    /// Draws the length of a write that a full disk cuts short.
+    pub(crate) fn cut_short(&mut self, on_disk: &OnDisk, offset: u64, length: u64, unit: u64) -> Result<u64, Errno> {
+        let Drive { rng, disk, .. } = &mut self.drives[on_disk.machine.0];
+        let disk = disk.as_mut().expect("a disk stays once it is attached");
+        disk.before_short_write(on_disk.file, offset, length, |lengths| rng.random_range(lengths) / unit * unit)
+    }
+
+    /// Returns the machines whose disks have to look at their mapped files now.
+    pub(crate) fn take_due_looks(&mut self, now: Duration) -> Vec<MachineId> {
+        if now < self.next_look {
+            return Vec::new();
+        }
+
+        self.next_look = now + LOOK_INTERVAL;
+        self.disks().filter(|(_, disk)| disk.has_mappings()).map(|(machine, _)| machine).collect()
     }
 
     // ---- activity

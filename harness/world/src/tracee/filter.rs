@@ -15,8 +15,7 @@ const UNSEEN: &[Sysno] = {
     &[
         // Memory
         mmap, munmap, mprotect, madvise, mremap, brk, mlock, mlock2, munlock, mlockall, munlockall, membarrier, mbind,
-        get_mempolicy, set_mempolicy, pkey_alloc, pkey_free, pkey_mprotect, memfd_create, shmget, shmat, shmdt, shmctl,
-        semget, semctl,
+        get_mempolicy, set_mempolicy, pkey_alloc, pkey_free, pkey_mprotect, memfd_create, shmget, shmat, shmdt, semget,
         // Signals
         rt_sigaction, rt_sigprocmask, rt_sigreturn, rt_sigpending, sigaltstack,
         // Identity
@@ -69,6 +68,11 @@ fn compare(value: u32, if_equal: usize, otherwise: usize) -> SockFilter {
     }
 }
 
+/// Does the same, depending on whether it finds one of these bits.
+fn test_bits(bits: u32, if_found: usize, otherwise: usize) -> SockFilter {
+    SockFilter { code: (libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K) as u16, ..compare(bits, if_found, otherwise) }
+}
+
 fn answer(action: u32) -> SockFilter {
     SockFilter { code: (libc::BPF_RET | libc::BPF_K) as u16, value: action, ..SockFilter::default() }
 }
@@ -78,6 +82,9 @@ fn answer(action: u32) -> SockFilter {
 enum Field {
     Is(u32, u32),
     IsNot(u32, u32),
+    /// It has one of these bits.
+    Has(u32, u32),
+    Lacks(u32, u32),
 }
 
 /// Returns the instructions that take an action if all these conditions hold, and otherwise go on.
@@ -88,6 +95,8 @@ fn rule(fields: &[Field], action: u32) -> Vec<SockFilter> {
         rule.extend(match *field {
             Field::Is(offset, value) => [load(offset), compare(value, 0, rest)],
             Field::IsNot(offset, value) => [load(offset), compare(value, rest, 0)],
+            Field::Has(offset, bits) => [load(offset), test_bits(bits, 0, rest)],
+            Field::Lacks(offset, bits) => [load(offset), test_bits(bits, rest, 0)],
         });
     }
 
@@ -117,6 +126,18 @@ pub(super) fn program() -> Vec<SockFilter> {
     let fault_action =
         [Field::Is(NUMBER, Sysno::rt_sigaction.id() as u32), Field::Is(argument(0), libc::SIGSEGV as u32)];
     program.extend(rule(&fault_action, libc::SECCOMP_RET_TRACE));
+
+    // A disk has to know the files that can change through memory.
+    let shares_file = [
+        Field::Is(NUMBER, Sysno::mmap.id() as u32),
+        Field::Has(argument(3), libc::MAP_SHARED as u32),
+        Field::Lacks(argument(3), libc::MAP_ANONYMOUS as u32),
+    ];
+    program.extend(rule(&shares_file, libc::SECCOMP_RET_TRACE));
+
+    let allows_writes =
+        [Field::Is(NUMBER, Sysno::mprotect.id() as u32), Field::Has(argument(2), libc::PROT_WRITE as u32)];
+    program.extend(rule(&allows_writes, libc::SECCOMP_RET_TRACE));
 
     for (call, command) in UNSEEN_COMMANDS {
         let fields = [Field::Is(NUMBER, call.id() as u32), Field::Is(argument(1), command)];

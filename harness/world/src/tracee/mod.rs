@@ -10,6 +10,7 @@ mod watchdog;
 use std::fs;
 use std::io;
 use std::mem::MaybeUninit;
+use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
@@ -181,10 +182,15 @@ impl Tracee {
 
     /// Returns the signals that wait for it or its process.
     pub(crate) fn pending_signals(self) -> Result<u64, Halt> {
+        Ok(self.queued_signals()?.iter().fold(0, |pending, info| pending | signal_bit(info.head.signal)))
+    }
+
+    /// Returns their descriptions.
+    pub(crate) fn queued_signals(self) -> Result<Vec<SignalInfo>, Halt> {
         const SHARED_QUEUE: u32 = 1;
         const BATCH: usize = 8;
 
-        let mut pending = 0;
+        let mut queued = Vec::new();
         for queue in [0, SHARED_QUEUE] {
             for first in (0..).step_by(BATCH) {
                 let wanted = PeekSignals { first, flags: queue, count: BATCH as u32 };
@@ -194,15 +200,13 @@ impl Tracee {
                 let count =
                     unsafe { self.request(PTRACE_PEEKSIGINFO, &raw const wanted as usize, &raw mut infos as usize) }?;
 
-                for info in &infos[..count as usize] {
-                    pending |= signal_bit(info.head.signal);
-                }
+                queued.extend(&infos[..count as usize]);
                 if (count as usize) < BATCH {
                     break;
                 }
             }
         }
-        Ok(pending)
+        Ok(queued)
     }
 
     /// Changes the description of the signal that it is about to get.
@@ -228,28 +232,40 @@ impl Tracee {
         self.proc_file("status").map(Status).map_err(Halt::at("read the status of a thread"))
     }
 
-    /// Returns the mapping in which an address lies.
+    /// Returns the part of a mapping that begins at an address.
     pub(crate) fn mapping_at(self, address: u64) -> Option<Mapping> {
-        let maps = self.proc_file("maps").ok()?;
+        self.mappings_in(address..address.saturating_add(1)).pop()
+    }
+
+    /// Returns the parts of mappings that lie in a range of addresses, in their order.
+    pub(crate) fn mappings_in(self, wanted: Range<u64>) -> Vec<Mapping> {
+        let maps = self.proc_file("maps").unwrap_or_default();
         let hexadecimal = |text| u64::from_str_radix(text, 16).ok();
 
-        maps.lines().find_map(|line| {
-            let (range, rest) = line.split_once(' ')?;
+        let part_of = |line| {
+            let (range, rest) = str::split_once(line, ' ')?;
             let (start, end) = range.split_once('-')?;
-            let start = hexadecimal(start).filter(|start| *start <= address)?;
-            hexadecimal(end).filter(|end| address < *end)?;
+            let start = hexadecimal(start)?;
+
+            let part = start.max(wanted.start)..hexadecimal(end)?.min(wanted.end);
+            if part.is_empty() {
+                return None;
+            }
 
             let [rights, offset, device, inode, path] = rest.splitn(5, ' ').collect::<Vec<_>>()[..] else {
                 return None;
             };
             Some(Mapping {
                 is_shared: rights.ends_with('s'),
+                is_writable: rights.contains('w'),
                 device: device.to_owned(),
                 inode: inode.parse().ok()?,
-                offset: hexadecimal(offset)? + address - start,
+                offset: hexadecimal(offset)? + part.start - start,
+                length: part.end - part.start,
                 path: path.trim_start().to_owned(),
             })
-        })
+        };
+        maps.lines().filter_map(part_of).collect()
     }
 }
 
@@ -263,13 +279,15 @@ pub(crate) const fn signal_bit(signal: i32) -> u64 {
     1 << ((signal - 1) & 63)
 }
 
-/// One address in the memory of a process.
+/// A range of the memory of a process.
 pub(crate) struct Mapping {
     pub is_shared: bool,
+    pub is_writable: bool,
     device: String,
     pub inode: u64,
     /// Its offset in that file.
     pub offset: u64,
+    pub length: u64,
     pub path: String,
 }
 
@@ -292,6 +310,11 @@ impl Status {
     /// Returns a list of ids, such as `NSpid`.
     pub(crate) fn ids(&self, name: &str) -> Vec<i32> {
         self.field(name).split_whitespace().flat_map(str::parse).collect()
+    }
+
+    /// Returns true if the thread has the capability with this number (capabilities(7)).
+    pub(crate) fn is_capable(&self, capability: u32) -> bool {
+        self.signals("CapEff") >> capability & 1 != 0
     }
 
     /// Returns a set of signals, such as `SigCgt`.

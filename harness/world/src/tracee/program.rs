@@ -18,8 +18,11 @@ use crate::abi::{AuxiliaryEntry, Pointer, Sigaction, SockFprog};
 use crate::arch::{self, CALL, CallRegisters, Registers};
 use crate::halt::Halt;
 
-/// The limit of open files. A higher one would cost a stop for each number in programs that close them all.
-const MAX_OPEN_FILES: u64 = 16_384;
+/// The limit of open files with which a program begins. A higher one would cost a stop for each number in programs that
+/// close them all.
+const USUAL_OPEN_FILES: u64 = 16_384;
+/// The limit to which it can raise that, as far as the real machine allows (`nr_open`).
+const MAX_OPEN_FILES: u64 = 1 << 20;
 
 /// The size of the stack, which decides where the kernel puts all other memory.
 const STACK_BYTES: u64 = 8 << 20;
@@ -41,10 +44,10 @@ fn prepare() -> io::Result<()> {
     // The signals of a terminal would arrive at any moment.
     setsid()?;
 
-    for (resource, wanted) in [(Resource::RLIMIT_NOFILE, MAX_OPEN_FILES), (Resource::RLIMIT_CORE, 0)] {
-        let limit = wanted.min(getrlimit(resource)?.1);
-        setrlimit(resource, limit, limit)?;
-    }
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, USUAL_OPEN_FILES.min(most), MAX_OPEN_FILES.min(most))?;
+    setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
+
     let (_, most) = getrlimit(Resource::RLIMIT_STACK)?;
     setrlimit(Resource::RLIMIT_STACK, STACK_BYTES.min(most), most)?;
 

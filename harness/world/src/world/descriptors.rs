@@ -13,8 +13,8 @@ use nix::sys::stat::fstat;
 use super::World;
 use crate::abi::Fd;
 use crate::calls::{Call, CallError};
-use crate::descriptor::{Closed, Description, Kind, OnDisk, OpenFile, Stream, Text, events, path_of};
-use crate::proc_files;
+use crate::descriptor::{Closed, Description, Kind, OnDisk, OpenFile, Stream, Text, events, hidden_flags, path_of};
+use crate::kernel_files;
 
 /// The devices of `/dev/random` and `/dev/urandom`, and that of `/dev/ptmx`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
@@ -49,7 +49,7 @@ impl World {
                 if path.is_absolute() {
                     self.examine_file(call, copy.into(), &path, stat)
                 } else {
-                    Kind::Stream(Stream { copy })
+                    Kind::Stream(Stream::new(copy, stat))
                 }
             }
             libc::S_IFCHR if RANDOM_DEVICES.contains(&stat.st_rdev) => Kind::Random,
@@ -59,34 +59,42 @@ impl World {
             libc::S_IFCHR if stat.st_rdev == TERMINAL_MASTER => {
                 return Err(CallError::unsupported("a pseudo-terminal"));
             }
-            _ => Kind::Stream(Stream { copy }),
+            _ => Kind::Stream(Stream::new(copy, stat)),
         })
     }
 
     fn examine_file(&mut self, call: &Call, copy: File, path: &Path, stat: &libc::stat) -> Kind {
         let is_regular = stat.st_mode & libc::S_IFMT == libc::S_IFREG;
-        let is_of_kernel = proc_files::is_of_kernel(path);
+        let is_of_kernel = kernel_files::is_of_kernel(path);
         if is_of_kernel
             && is_regular
             && !is_open_for_writing(&copy)
-            && let Some(bytes) = proc_files::made_up(self, call, path, &copy)
+            && let Some(bytes) = kernel_files::made_up(self, call, path, &copy)
         {
             return Kind::Text(RefCell::new(Text { copy, bytes, position: 0, was_read: false }));
         }
 
-        let inode = if is_of_kernel && call.is_of_harness { Rc::default() } else { self.storage.inode(call, stat) };
-        if !call.is_of_harness && self.storage.inodes().is_input(&inode, stat) {
+        let is_written = is_regular && is_open_for_writing(&copy);
+        let inode = match is_of_kernel {
+            true if call.is_of_harness => Rc::default(),
+            false if is_written => self.storage.lasting_inode(call, stat, || path.to_owned()),
+            _ => self.storage.inode(call, stat),
+        };
+
+        if !call.is_of_harness && !is_of_kernel && self.storage.inodes().is_input(&inode, stat) {
             self.recorder.note_input(path, stat);
         }
 
         let mut on_disk = None;
         if !is_of_kernel
             && let Some((machine, path)) = self.storage.find_on_disk(call, path, stat.st_ino)
-            && let Ok(file) = self.storage.disk(machine).open_file(&path, is_regular && is_open_for_writing(&copy))
+            && let Ok(file) = self.storage.disk(machine).open_file(&path, is_written)
         {
             on_disk = Some(OnDisk { machine, file, path });
         }
-        Kind::File(OpenFile { copy, inode, on_disk, syncs_writes: Cell::new(false), listing: RefCell::new(None) })
+
+        let hidden_flags = Cell::new(hidden_flags::of(&copy));
+        Kind::File(OpenFile { copy, inode, on_disk, hidden_flags, listing: RefCell::new(None) })
     }
 
     /// Returns the events that a description has for the caller.

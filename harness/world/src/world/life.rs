@@ -133,6 +133,7 @@ impl World {
         let image = Image::install(tracee, descriptors.pidfd(), random, false, self.real.traps_cpuid)?;
         self.processes.process_mut(process).begin_program(image);
         if self.machines.is_node(machine) {
+            self.storage.begin_program(machine, self.processes.process(process).container(), tracee.0);
             self.coverage.begin_program(process, self.processes.process(process), self.timeline.history_time());
         }
 
@@ -169,6 +170,7 @@ impl World {
     /// Forgets a thread that is gone.
     fn remove_thread(&mut self, id: ThreadId) {
         self.futexes.leave(id);
+        self.streams.end_opening(id);
         self.scheduler.remove(id);
         self.processes.remove_thread(id);
     }
@@ -216,9 +218,14 @@ impl World {
         let parent = self.processes.parent_of(id)?;
         self.processes.process(id).die(death)?;
 
+        let is_own_end = matches!(death, Death::Resumed(..));
+        let mut has_failed = false;
+
         // The first thread is reported only after all others.
         while let Some(&thread) = self.processes.process(id).threads().last() {
             let status = self.processes.thread(thread).tracee().reap()?;
+            has_failed = is_own_end && !status.success();
+
             if self.harness.process == Some(id) {
                 self.harness.status = Some(status);
             }
@@ -227,6 +234,11 @@ impl World {
 
         self.processes.release_vfork_parent(&mut self.scheduler, id);
         let dead = self.processes.remove(id);
+        self.recorder.limitations.note_end(id, has_failed, self.timeline.now());
+        if is_own_end && self.machines.is_node(dead.machine()) {
+            self.recorder.note_exit(self.timeline.history_time());
+        }
+
         self.timers.end_process(&mut self.scheduler, id);
         self.coverage.end_program(id);
         for source in [Source::Signals(id), Source::Children(id), Source::StopsOfChildren(id)] {

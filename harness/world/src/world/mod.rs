@@ -2,6 +2,7 @@
 
 mod descriptors;
 mod life;
+mod mappings;
 mod requests;
 mod running;
 mod trace;
@@ -30,7 +31,7 @@ use crate::settings::Settings;
 use crate::storage::Storage;
 use crate::subscriptions::Subscriptions;
 use crate::timeline::Timeline;
-use crate::timers::{Effect, Timers};
+use crate::timers::{Effect, TimerId, Timers};
 use crate::tracee::{Processor, Ticker};
 use crate::wait::Source;
 
@@ -101,7 +102,7 @@ impl World {
     /// # Errors
     /// The kernel does not allow what the world needs.
     pub fn start(mut settings: Settings, harness: &mut Command) -> Result<World, Halt> {
-        let machines = Machines::new(settings.nodes, settings.seed);
+        let machines = Machines::new(&settings);
         let mut world = World {
             timeline: Timeline::new(&settings, machines.count()),
             scheduler: Scheduler::new(settings.seed, &machines),
@@ -154,6 +155,7 @@ impl World {
                 return Ok(End::Tick);
             }
 
+            self.look_at_mappings()?;
             match self.next_turn() {
                 Some(turn) => self.run_turn(turn)?,
                 None => {
@@ -170,7 +172,7 @@ impl World {
         loop {
             while let Some(timer) = self.scheduler.wake_due(now) {
                 let effect = self.timers.look_at(&mut self.scheduler, &self.timeline, timer);
-                self.apply(effect);
+                self.apply(timer, effect);
             }
 
             let Some((process, signal)) = self.processes.take_late_signal() else { break };
@@ -196,13 +198,21 @@ impl World {
     }
 
     /// Does what follows from a look at a timer.
-    fn apply(&mut self, effect: Effect) {
-        let World { scheduler, processes, .. } = self;
+    fn apply(&mut self, timer: TimerId, effect: Effect) {
+        let World { scheduler, processes, timers, .. } = self;
         match effect {
             Effect::None => {}
             Effect::Notify(source) => scheduler.notify(source),
             Effect::Alarm(process) => processes.send_signal(scheduler, process, libc::SIGALRM),
-            Effect::Signal(process, thread, info) => processes.queue_signal(scheduler, process, thread, &info),
+            Effect::Signal(process, thread, info) => {
+                // A timer has at most one signal in the queue.
+                let is_overrun = processes.is_queued(process, thread, &info);
+                timers.note_signal(timer, is_overrun);
+
+                if !is_overrun {
+                    processes.queue_signal(scheduler, process, thread, &info);
+                }
+            }
         }
     }
 

@@ -8,6 +8,7 @@ use super::World;
 use crate::arch::{self, CallRegisters};
 use crate::calls::{self, Call, CallError, Outcome};
 use crate::halt::Halt;
+use crate::limitations::Treatment;
 use crate::process::{Delivery, ThreadId};
 use crate::scheduler::{CALL_TIME, ThreadState, Turn};
 use crate::time::ClockKind;
@@ -55,7 +56,10 @@ impl World {
     /// Handles the call at which the running thread stands, and lets it go on to its next stop.
     fn step(&mut self, id: ThreadId) -> Result<(), Halt> {
         if self.processes.thread(id).call().is_some() {
-            let mut call = self.call_of(id)?;
+            let Some(mut call) = self.call_of(id) else {
+                self.refuse_unknown_call(id)?;
+                return self.resume(id);
+            };
 
             // The harness waits for a node that starts, so no fault may hold that.
             let is_starting = self.processes.process(call.process).is_starting();
@@ -68,12 +72,29 @@ impl World {
         if self.can_go_on(id) { self.resume(id) } else { Ok(()) }
     }
 
-    fn call_of(&self, id: ThreadId) -> Result<Call, Halt> {
+    /// Returns none if no call has the number that a thread has used.
+    fn call_of(&self, id: ThreadId) -> Option<Call> {
         let is_of_harness = self.is_of_harness(id);
-        let patience = self.patience(is_of_harness);
+        Call::new(&self.processes, &self.timeline, id, is_of_harness, self.patience(is_of_harness))
+    }
 
-        Call::new(&self.processes, &self.timeline, id, is_of_harness, patience)
-            .ok_or_else(|| Halt::Unsupported { place: self.place(id), what: self.name_of_call(id) })
+    /// Answers as a kernel does that is older than a call.
+    fn refuse_unknown_call(&mut self, id: ThreadId) -> Result<(), Halt> {
+        self.note_limitation(id, self.name_of_call(id), Treatment::Absent);
+
+        let thread = self.processes.thread_mut(id);
+        thread.end_call(false);
+        thread.tracee().set_registers(&thread.registers().with_result(-i64::from(libc::ENOSYS)).without_call())
+    }
+
+    fn note_limitation(&mut self, id: ThreadId, what: String, treatment: Treatment) {
+        if self.is_of_harness(id) {
+            return;
+        }
+
+        let mut limitations = std::mem::take(&mut self.recorder.limitations);
+        limitations.note(what, treatment, self.processes.thread(id).process(), self.timeline.now(), || self.place(id));
+        self.recorder.limitations = limitations;
     }
 
     /// Returns the name of the last call of a thread.
@@ -84,6 +105,9 @@ impl World {
     /// Evaluates a call, and answers it unless it has to wait.
     fn conclude(&mut self, call: &mut Call) -> Result<(), Halt> {
         let outcome = match calls::evaluate(self, call) {
+            Ok(Outcome::Wait(wait)) if wait.ends_at_stop && self.processes.thread(call.thread).was_continued() => {
+                call.outcome_of_interruption()
+            }
             Ok(outcome) => outcome,
             Err(error) => self.outcome_of_error(call, error)?,
         };
@@ -91,6 +115,9 @@ impl World {
         // The call may have ended its own process.
         if !self.processes.has_thread(call.thread) {
             return Ok(());
+        }
+        if let Some(what) = call.ignored.take() {
+            self.note_limitation(call.thread, what, Treatment::Ignored);
         }
 
         match outcome {
@@ -107,7 +134,10 @@ impl World {
             Outcome::Pass => {}
             Outcome::Return(result) | Outcome::Idle(result) => call.answer(result)?,
             Outcome::Yield => call.answer(0)?,
-            Outcome::Repeat => call.repeat()?,
+            Outcome::Repeat => {
+                call.repeat()?;
+                self.processes.thread_mut(call.thread).expect_repetition(call.state.repeated());
+            }
         }
 
         self.end_call(call, outcome);
@@ -117,11 +147,9 @@ impl World {
     fn outcome_of_error(&mut self, call: &Call, error: CallError) -> Result<Outcome, Halt> {
         match error {
             CallError::Errno(error) => Ok(Outcome::Return(-(error as i64))),
-            CallError::Refused(what) => {
-                if !call.is_of_harness && !self.recorder.has_refusal() {
-                    self.recorder.note_refusal(what, self.place(call.thread));
-                }
-                Ok(Outcome::Return(-i64::from(libc::EINVAL)))
+            CallError::Refused { what, treatment, error } => {
+                self.note_limitation(call.thread, what, treatment);
+                Ok(Outcome::Return(-(error as i64)))
             }
             CallError::Unsupported(what) => Err(Halt::Unsupported { place: self.place(call.thread), what }),
             CallError::Stuck(stuck) => Err(self.give_up(call.thread, stuck)),
@@ -132,8 +160,12 @@ impl World {
     fn begin_wait(&mut self, call: &mut Call, wait: Wait) {
         if !call.has_waited() {
             self.trace_call(call, Outcome::Wait(wait));
+
+            if let Some(length) = call.state.sync_time() {
+                self.processes.process_mut(call.process).monitor.note_sync(&mut self.scheduler, length);
+            }
         }
-        self.processes.thread_mut(call.thread).begin_wait(call.state_after_wait());
+        self.processes.thread_mut(call.thread).begin_wait(call.state_after_wait(), wait.ends_at_stop);
 
         let clocks = self.timeline.clocks(call.machine);
         self.scheduler.suspend(call.thread, wait.deadline.map(|deadline| clocks.next_look(deadline, call.now)));
@@ -152,6 +184,7 @@ impl World {
         let id = call.thread;
         self.trace_call(call, outcome);
         self.futexes.leave(id);
+        self.streams.end_opening(id);
 
         let was_idle = matches!(outcome, Outcome::Idle(_) | Outcome::Yield);
         if let Some(sleep) = self.processes.thread_mut(id).end_call(was_idle) {
@@ -164,7 +197,7 @@ impl World {
 
     /// Lets the running thread go on until it stands at a call, or has made a thread or a program.
     fn resume(&mut self, id: ThreadId) -> Result<(), Halt> {
-        let mut signal = 0;
+        let mut signal = self.processes.thread_mut(id).take_deferred_signal();
         loop {
             let Some(stop) = self.run_to_stop(id, signal)? else { return Ok(()) };
 
@@ -181,7 +214,22 @@ impl World {
                     Delivery::Ends(death) => return self.end_process(self.processes.thread(id).process(), death),
                 },
             };
+
+            if !self.is_of_harness(id) && self.pauses_after_trap(id) {
+                self.processes.thread_mut(id).defer_signal(signal);
+                return Ok(());
+            }
         }
+    }
+
+    /// Counts an emulated instruction or a signal of the running thread. One that has many of them without a call seems to
+    /// poll, such as by `rdtsc`, and leaves the processor. Returns true if it has.
+    fn pauses_after_trap(&mut self, id: ThreadId) -> bool {
+        let Some(sleep) = self.processes.thread_mut(id).note_trap() else { return false };
+
+        self.count_delay(id, sleep);
+        self.scheduler.suspend(id, Some(self.timeline.now() + sleep));
+        true
     }
 
     fn emulate_instruction(&mut self, id: ThreadId) -> Result<bool, Halt> {
@@ -192,7 +240,7 @@ impl World {
         tracee.set_registers(&registers)?;
         if !self.is_of_harness(id) {
             self.processes.restore_fault_action(id)?;
-            self.spend(id, CALL_TIME / 10);
+            self.spend(id, CALL_TIME);
         }
         Ok(true)
     }

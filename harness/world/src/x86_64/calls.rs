@@ -11,7 +11,7 @@ use crate::calls::arguments::Timeout;
 use crate::calls::attributes::{self, NewTimes, Target};
 use crate::calls::names::{self, NewName};
 use crate::calls::{Call, CallError, CallResult, Outcome, Subject};
-use crate::calls::{descriptors, links, opening, polling, processes, signals};
+use crate::calls::{descriptors, links, named_pipes, opening, polling, processes, signals};
 use crate::time::ClockKind;
 use crate::timers::Setting;
 use crate::world::World;
@@ -69,7 +69,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
 
         // Names
         mkdir => names::make(&mut world.storage, call, a.path(), NewName::Folder),
-        mknod => names::make(&mut world.storage, call, a.path(), NewName::File),
+        mknod => named_pipes::make_node(world, call, a.path(), b.uint()),
         symlink => names::make(&mut world.storage, call, b.path(), NewName::File),
         link => names::make(&mut world.storage, call, b.path(), NewName::Link),
         unlink => names::remove(&mut world.storage, call, a.path(), 0),
@@ -77,8 +77,14 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         rename => names::rename(&mut world.storage, call, a.path(), b.path(), 0),
 
         // The C libraries use getdents64(2), and a container may not use the ports of the real machine.
-        getdents => Err(Errno::ENOSYS.into()),
+        getdents => Err(CallError::refused("`getdents`", Errno::ENOSYS)),
         iopl | ioperm => Err(Errno::EPERM.into()),
+
+        // Linux has removed these, or has only ever reserved their numbers (unimplemented(2)).
+        _sysctl | afs_syscall | create_module | epoll_ctl_old | epoll_wait_old | get_kernel_syms | getpmsg
+        | lookup_dcookie | nfsservctl | putpmsg | query_module | security | tuxcall | uselib | vserver => {
+            Err(Errno::ENOSYS.into())
+        }
 
         unknown => Err(CallError::Unsupported(format!("the system call `{unknown}`"))),
     }

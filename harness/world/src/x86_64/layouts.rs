@@ -37,7 +37,9 @@ pub(crate) fn processor_info(real: &str, processors: u32) -> String {
     let mut text = String::new();
     for number in 0..processors {
         text += &format!("processor\t: {number}\n{model}\ncpu MHz\t\t: 2000.000\n");
-        text += &format!("physical id\t: 0\ncore id\t\t: {number}\n\n");
+        text += &format!(
+            "physical id\t: 0\nsiblings\t: {processors}\ncore id\t\t: {number}\ncpu cores\t: {processors}\n\n"
+        );
     }
     text
 }

@@ -154,8 +154,9 @@ impl RecordedRun {
             let mut result = self.outcome.judge(history, self.checks, of_nodes, &self.options)?;
             result.judgements.extend(self.logs.and_then(|logs| logs.judge(&self.outcome, handicaps)));
 
-            if let (Some(refusal), Verdict::Invalid { .. }) = (&handicaps.refusal, overall(&result.judgements)) {
-                Caveat::refused_call(refusal).add_to(&mut result.judgements);
+            if let (Some(limitations), Verdict::Invalid { .. }) = (&handicaps.limitations, overall(&result.judgements))
+            {
+                Caveat::refused_call(limitations).add_to(&mut result.judgements);
             }
             Ok(RunResult { longest_stall: self.longest_stall, ..result })
         })

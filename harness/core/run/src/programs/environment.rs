@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use grudge_linux::simulation;
 use grudge_testbed::system::System;
 
 /// The variables that are kept, beside Grudge's own and those that the system's file names.
-const KEPT: [&str; 15] = [
+const KEPT: &[&str] = &[
     "PATH",
     "HOME",
     "XDG_CACHE_HOME",
@@ -25,30 +26,41 @@ const KEPT: [&str; 15] = [
     "GEM_HOME",
     "GEM_PATH",
     "DOTNET_ROOT",
+    "GOROOT",
+    "GOPATH",
+    "GOCACHE",
+    "CARGO_HOME",
+    "RUSTUP_HOME",
+    "PERL5LIB",
 ];
 
-const FIXED: [(&str, &str); 2] = [
+const FIXED: [(&str, &str); 4] = [
     ("LANG", "C.UTF-8"),
     // A client that wrote its cache would read it in the next run.
     ("PYTHONDONTWRITEBYTECODE", "1"),
+    simulation::WITHOUT_RDRAND,
+    simulation::WITHOUT_LEAK_CHECK,
 ];
 
+pub(super) type Variables = BTreeMap<OsString, OsString>;
+
 /// Returns all variables of the world of a system.
-pub(super) fn of(system: &System) -> BTreeMap<OsString, OsString> {
+pub(super) fn of(system: &System) -> Variables {
     let description = system.to_toml().unwrap_or_default();
+
+    let mut variables = with(|name| description.contains(&format!("{{env:{name}}}")));
+    variables.extend(system.secrets.variables().iter().map(|(name, value)| (name.into(), value.into())));
+    variables
+}
+
+/// Returns the variables of every world, and those of this process that are wanted beside them.
+pub(super) fn with(is_wanted: impl Fn(&str) -> bool) -> Variables {
     let is_kept = |name: &str| {
         let is_own = name.starts_with("GRUDGE_") && name != "GRUDGE_LOG";
-        is_own || KEPT.contains(&name) || description.contains(&format!("{{env:{name}}}"))
+        is_own || KEPT.contains(&name) || is_wanted(name)
     };
 
-    let mut variables: BTreeMap<_, _> =
-        std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_kept)).collect();
-    variables.extend(
-        FIXED
-            .into_iter()
-            .chain([grudge_linux::simulation::WITHOUT_RDRAND])
-            .map(|(name, value)| (name.into(), value.into())),
-    );
-    variables.extend(system.secrets.variables().iter().map(|(name, value)| (name.into(), value.into())));
+    let mut variables: Variables = std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_kept)).collect();
+    variables.extend(FIXED.map(|(name, value)| (name.into(), value.into())));
     variables
 }

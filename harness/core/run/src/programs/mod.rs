@@ -17,6 +17,7 @@
 //! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
 //! holds its call while other threads run for 3 ms.
 
+pub mod command;
 mod environment;
 mod inputs;
 pub mod order;
@@ -32,6 +33,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use environment::Variables;
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
 use grudge_linux::inheritance;
@@ -166,8 +168,10 @@ fn run_order(
 
     let order = change(Order::of(&folder, spec, &system));
     let report = match on_time {
-        Some(on_time) => progress::watch(&folder.history(), on_time, || supervise(&order, &system, stop))?,
-        None => supervise(&order, &system, stop)?,
+        Some(on_time) => {
+            progress::watch(&folder.history(), on_time, || supervise(&order, environment::of(&system), stop))?
+        }
+        None => supervise(&order, environment::of(&system), stop)?,
     };
 
     let mut results = results_of(spec, &folder, started, report)?;
@@ -218,7 +222,11 @@ pub fn inspect(recorded: &RunFolder, spec: &TestSpec, inspection: Inspection) ->
     let again = Repetition::in_temporary_folder(recorded, spec)?;
     let at = inspection.at;
 
-    match again.run(|order| Order { inspection: Some(inspection), ..order })? {
+    result_of_inspection(again.run(|order| Order { inspection: Some(inspection), ..order })?, at)
+}
+
+fn result_of_inspection(report: Report, at: Duration) -> Result<bool, Failure> {
+    match report {
         Report { halt: Some(halt), .. } => Err(anyhow!(halt).into()),
         Report { tool_has_succeeded: Some(has_succeeded), .. } => Ok(has_succeeded),
         _ => Err(Failure::BadArguments(format!("the run has ended before {:.3} s", at.as_secs_f64()))),
@@ -331,7 +339,7 @@ impl<'a> Repetition<'a> {
         let expected = world_file(self.recorded, DIGESTS).canonicalize().ok();
         supervise(
             &change(Order { expected, ..Order::of(&self.folder, self.spec, &self.system) }),
-            &self.system,
+            environment::of(&self.system),
             &Stop::never(),
         )
     }
@@ -339,19 +347,23 @@ impl<'a> Repetition<'a> {
     /// Describes the first point at which this run has left the recorded one, and the inputs that may be the reason.
     fn difference(&self, report: &Report) -> Option<String> {
         let recorded = Results::read(self.recorded).ok().and_then(|results| results.environment.world);
-        let point = match (&report.divergence, &recorded) {
-            (Some(point), _) => format!("two runs first differ at {point}"),
-            (None, Some(recorded)) if recorded.digest != report.record.digest => {
-                "two runs have different digests".to_owned()
-            }
-            (None, _) => return None,
-        };
-
-        let read = |folder| fs::read_to_string(world_file(folder, INPUTS)).unwrap_or_default();
-        let reason =
-            inputs::changes(&read(self.recorded), &read(&self.folder)).unwrap_or_else(|| other_reason(&report.record));
-        Some(format!("{point}; {reason}"))
+        difference(self.recorded.path(), recorded.as_ref(), self.folder.path(), report)
     }
+}
+
+/// Compares a run with the first one, each of which has a folder.
+fn difference(first: &Path, recorded: Option<&WorldRecord>, second: &Path, report: &Report) -> Option<String> {
+    let point = match (&report.divergence, recorded) {
+        (Some(point), _) => format!("two runs first differ at {point}"),
+        (None, Some(recorded)) if recorded.digest != report.record.digest => {
+            "two runs have different digests".to_owned()
+        }
+        (None, _) => return None,
+    };
+
+    let read = |folder: &Path| fs::read_to_string(folder.join(WORLD).join(INPUTS)).unwrap_or_default();
+    let reason = inputs::changes(&read(first), &read(second)).unwrap_or_else(|| other_reason(&report.record));
+    Some(format!("{point}; {reason}"))
 }
 
 fn other_reason(record: &WorldRecord) -> String {
@@ -363,7 +375,7 @@ fn other_reason(record: &WorldRecord) -> String {
 }
 
 /// Runs a supervisor to its end, and returns its report.
-fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Failure> {
+fn supervise(order: &Order, variables: Variables, stop: &Stop) -> Result<Report, Failure> {
     let advice = || format!("cannot write in {}: {}", order.folder.display(), store::ADVICE);
     let world = order.folder.join(WORLD);
     fs::create_dir_all(&world).with_context(advice)?;
@@ -371,7 +383,7 @@ fn supervise(order: &Order, system: &System, stop: &Stop) -> Result<Report, Fail
 
     let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
     command.arg("world").arg(serde_json::to_string(order).context("the run's path is not UTF-8")?);
-    command.env_clear().envs(environment::of(system));
+    command.env_clear().envs(variables);
 
     // A debugger needs the terminal. Otherwise Ctrl-C shall reach the supervisor only once, from here.
     if order.inspection.is_none() {

@@ -1,7 +1,7 @@
 //! What a supervisor is asked to do, and what it reports.
 
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use grudge_reports::WorldRecord;
@@ -17,6 +17,10 @@ pub struct Order {
     pub folder: PathBuf,
     pub seed: u64,
     pub nodes: usize,
+    /// Those of each machine; the seed chooses them if absent.
+    pub processors: Option<u32>,
+    /// A folder that the programs see as empty, since it differs from run to run.
+    pub hidden: Option<PathBuf>,
     /// Set if its system does without namespaces where the kernel refuses them.
     pub can_run_bare: bool,
     /// The earliest time of day at which the world may begin, since 1970.
@@ -61,6 +65,10 @@ pub(crate) struct Report {
     pub record: WorldRecord,
     /// The reason why the world could not go on.
     pub halt: Option<String>,
+    /// The time of the history at which a process of a node has last ended by itself.
+    pub last_exit: Option<Duration>,
+    /// The calls and options that the world has refused or ignored, in one sentence.
+    pub limitations: Option<String>,
     /// The first point at which the run has left the expected one.
     pub divergence: Option<String>,
     /// The result of the tool of its inspection; absent unless it has come to that time.
@@ -71,11 +79,22 @@ impl Order {
     /// Returns the order for a plain run.
     pub(super) fn of(folder: &RunFolder, spec: &TestSpec, system: &System) -> Order {
         Order {
-            folder: std::path::absolute(folder.path()).unwrap_or_else(|_| folder.path().to_owned()),
-            seed: spec.seed,
-            nodes: spec.nodes,
+            processors: spec.processors,
             can_run_bare: system.can_run_bare(),
             not_before: newest_certificate(system).unwrap_or_default(),
+            ..Order::new(folder.path(), spec.seed, spec.nodes)
+        }
+    }
+
+    pub(super) fn new(folder: &Path, seed: u64, nodes: usize) -> Order {
+        Order {
+            folder: std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned()),
+            seed,
+            nodes,
+            processors: None,
+            hidden: None,
+            can_run_bare: false,
+            not_before: Duration::ZERO,
             expected: None,
             traced: None,
             inspection: None,

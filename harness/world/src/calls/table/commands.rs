@@ -5,7 +5,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use crate::calls::futexes::{self, Limit};
-use crate::calls::{Call, CallResult, Outcome, descriptors, processes, sockets};
+use crate::calls::{Call, CallError, CallResult, Outcome, attributes, descriptors, processes, sockets};
 use crate::futex::ANY_BITS;
 use crate::net::Network;
 use crate::world::World;
@@ -17,6 +17,7 @@ const PR_GET_AUXV: i32 = 0x4155_5856;
 const FIONBIO: u32 = libc::FIONBIO as u32;
 const FIONREAD: u32 = libc::FIONREAD as u32;
 const TIOCOUTQ: u32 = libc::TIOCOUTQ as u32;
+const GET_GENERATION: u32 = libc::FS_IOC_GETVERSION as u32;
 const SIOCGIFCONF: u32 = libc::SIOCGIFCONF as u32;
 
 pub(super) fn futex(world: &mut World, call: &mut Call) -> CallResult {
@@ -39,7 +40,7 @@ pub(super) fn futex(world: &mut World, call: &mut Call) -> CallResult {
         libc::FUTEX_WAKE_OP => futexes::wake_with_operation(world, word, c.int(), d.int(), e.pointer(), f.int()),
 
         // The C libraries then refuse mutexes that inherit priorities, as on a kernel without them.
-        _ => Err(Errno::ENOSYS.into()),
+        _ => Err(CallError::absent("futexes that inherit priorities", Errno::ENOSYS)),
     }
 }
 
@@ -50,7 +51,9 @@ pub(super) fn prctl(world: &mut World, call: &mut Call) -> CallResult {
         PRCTL_OPTION => world.request(call, b.buffer(c), d.buffer(e)),
         libc::PR_SET_PDEATHSIG => processes::set_parent_death_signal(&mut world.processes, call, b.int()),
         libc::PR_GET_PDEATHSIG => processes::tell_parent_death_signal(&world.processes, call, b.pointer()),
-        PR_GET_AUXV | libc::PR_SET_TSC | libc::PR_SET_SECCOMP => Err(Errno::EINVAL.into()),
+        PR_GET_AUXV => Err(CallError::absent("`PR_GET_AUXV`", Errno::EINVAL)),
+        libc::PR_SET_TSC => Err(CallError::absent("`PR_SET_TSC`", Errno::EINVAL)),
+        libc::PR_SET_SECCOMP => Err(CallError::absent("`seccomp`", Errno::EINVAL)),
         _ => Ok(Outcome::Pass),
     }
 }
@@ -60,21 +63,22 @@ pub(super) fn fcntl(world: &mut World, call: &mut Call) -> CallResult {
 
     match b.int() {
         libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => descriptors::duplicate(world, call, a.fd()),
-        libc::F_GETFL => descriptors::tell_flags(call, a.fd()),
-        libc::F_SETFL => descriptors::set_flags(call, a.fd(), c.int()),
+        libc::F_GETFL => descriptors::tell_flags(world, call, a.fd()),
+        libc::F_SETFL => descriptors::set_flags(world, call, a.fd(), c.replaceable()),
         libc::F_SETLKW => descriptors::await_lock(call, b.replaceable(), libc::F_SETLK),
         libc::F_OFD_SETLKW => descriptors::await_lock(call, b.replaceable(), libc::F_OFD_SETLK),
         _ => Ok(Outcome::Pass),
     }
 }
 
-pub(super) fn ioctl(world: &World, call: &Call) -> CallResult {
+pub(super) fn ioctl(world: &mut World, call: &mut Call) -> CallResult {
     let (_, [a, b, c, ..]) = call.undecoded();
 
     match b.uint() {
         FIONBIO => descriptors::set_nonblocking(call, a.fd(), c.pointer()),
         FIONREAD => sockets::tell_count(&world.network, call, a.fd(), Network::unread_bytes, c.pointer()),
         TIOCOUTQ => sockets::tell_count(&world.network, call, a.fd(), Network::unacknowledged_bytes, c.pointer()),
+        GET_GENERATION => attributes::tell_generation(world, call, a.fd(), c.pointer()),
 
         // The commands of netdevice(7)
         SIOCGIFCONF => sockets::list_interfaces(&world.machines, call, c.pointer()),

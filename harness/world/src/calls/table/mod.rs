@@ -18,9 +18,30 @@ use super::timers::{self, Timer};
 use super::transfer::{self, Bytes};
 use super::{Call, CallError, CallResult, Outcome};
 use super::{clocks, descriptors, files, links, listing, machine, opening, polling, signals, sockets};
+use super::{mappings, named_pipes, socket_options, system_v};
 use crate::arch;
+use crate::limitations::Treatment;
 use crate::world::World;
 pub(crate) use subject::{Subject, is_at, subject_of};
+
+/// Programs know that older kernels lack these calls, and do without them.
+#[rustfmt::skip]
+const OF_NEWER_KERNELS: &[Sysno] = {
+    use Sysno::*;
+    &[
+        pidfd_open, pidfd_getfd, pidfd_send_signal, process_madvise, process_mrelease,
+        io_uring_setup, io_uring_enter, io_uring_register,
+        io_setup, io_destroy, io_submit, io_cancel, io_getevents, io_pgetevents,
+        futex_waitv, userfaultfd, perf_event_open, bpf, seccomp, landlock_create_ruleset, fanotify_init,
+        name_to_handle_at, cachestat, statmount, listmount, quotactl,
+        open_tree, move_mount, fsopen, fsconfig, fsmount, mount_setattr,
+        mseal, map_shadow_stack, memfd_secret, move_pages, migrate_pages,
+        keyctl, add_key, request_key,
+    ]
+};
+
+/// These calls would let a program look at others behind the world's back. Many containers forbid them, too.
+const BEYOND_THE_WORLD: &[Sysno] = &[Sysno::ptrace, Sysno::process_vm_readv, Sysno::process_vm_writev, Sysno::kcmp];
 
 /// Decodes a call, and passes it to its handler.
 pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
@@ -56,10 +77,10 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         // Clocks
         clock_gettime => clocks::read(&world.processes, call, a.int(), b.pointer()),
         gettimeofday => clocks::read_time_of_day(call, a.pointer(), b.pointer()),
-        clock_getres => clocks::tell_resolution(call, b.pointer()),
+        clock_getres => clocks::tell_resolution(&world.processes, call, a.int(), b.pointer()),
         adjtimex => clocks::tell_state(call, a.pointer()),
         clock_adjtime => clocks::tell_state(call, b.pointer()),
-        nanosleep => clocks::sleep(&world.machines, call, a.pointer(), b.pointer()),
+        nanosleep => clocks::sleep(&mut world.processes, &world.machines, call, a.pointer(), b.pointer()),
         clock_nanosleep => clocks::sleep_on(call, a.int(), b.int(), c.pointer(), d.pointer()),
 
         // Timers
@@ -108,7 +129,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         preadv2 => transfer::receive(world, call, a.fd(), Bytes::ManyAt(b.pointer(), c.ulong(), d.ulong(), f.int())),
         recvfrom => transfer::receive(world, call, a.fd(), Bytes::From(b.buffer(c), d.int(), e.room(f))),
         recvmsg => transfer::receive(world, call, a.fd(), Bytes::Message(b.pointer(), c.int())),
-        recvmmsg => transfer::receive(world, call, a.fd(), Bytes::Messages(b.pointer(), d.int())),
+        recvmmsg => transfer::several(world, call, a.fd(), b.pointer(), c.uint(), d.int(), transfer::receive),
         write => transfer::send(world, call, a.fd(), Bytes::One(b.buffer(c))),
         pwrite64 => transfer::send(world, call, a.fd(), Bytes::OneAt(b.buffer(c), d.ulong())),
         writev => transfer::send(world, call, a.fd(), Bytes::Many(b.pointer(), c.ulong())),
@@ -116,8 +137,11 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         pwritev2 => transfer::send(world, call, a.fd(), Bytes::ManyAt(b.pointer(), c.ulong(), d.ulong(), f.int())),
         sendto => transfer::send(world, call, a.fd(), Bytes::To(b.buffer(c), d.int(), e.short_buffer(f))),
         sendmsg => transfer::send(world, call, a.fd(), Bytes::Message(b.pointer(), c.int())),
-        sendmmsg => transfer::send(world, call, a.fd(), Bytes::Messages(b.pointer(), d.int())),
+        sendmmsg => transfer::several(world, call, a.fd(), b.pointer(), c.uint(), d.int(), transfer::send),
         sendfile => transfer::send_file(world, call, a.fd(), b.fd(), c.pointer(), d.ulong()),
+        splice => transfer::splice(world, call, a.fd(), c.fd(), d.pointer(), e.ulong(), f.replaceable()),
+        tee => transfer::tee(world, call, a.fd(), b.fd(), d.replaceable()),
+        vmsplice => transfer::splice_memory(world, call, a.fd(), d.replaceable()),
 
         // Sockets
         socket => sockets::open(&mut world.network, &world.machines, call, a.int(), b.int(), c.int()),
@@ -129,8 +153,8 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         shutdown => sockets::shut_down(&mut world.network, &mut world.streams, call, a.fd(), b.int()),
         getsockname => sockets::tell_own_address(&world.network, call, a.fd(), b.room(c)),
         getpeername => sockets::tell_peer_address(&world.network, call, a.fd(), b.room(c)),
-        setsockopt => sockets::set_option(&mut world.network, call, a.fd(), b.int(), c.int(), d.pointer(), e.int()),
-        getsockopt => sockets::tell_option(&mut world.network, call, a.fd(), b.int(), c.int(), d.room(e)),
+        setsockopt => socket_options::set(&mut world.network, call, a.fd(), b.int(), c.int(), d.pointer(), e.int()),
+        getsockopt => socket_options::tell(&mut world.network, call, a.fd(), b.int(), c.int(), d.room(e)),
 
         // Files
         openat => opening::open(world, call, a.at(b), c.int(), d.ulong()),
@@ -143,7 +167,6 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         fdatasync => files::sync_file(world, call, a.fd(), Durable::Data),
         syncfs => files::sync_file_system(world, call, a.fd()),
         sync => files::sync_machine(&mut world.storage, call),
-        msync => files::sync_mapping(&mut world.storage, call, a.pointer(), c.int()),
         sync_file_range => Ok(Outcome::DONE),
         fstat => attributes::stat(world, call, Target::Open(a.fd()), b.pointer()),
         arch::calls::STAT_AT => attributes::stat(world, call, Target::At(a.at(b), d.int()), c.pointer()),
@@ -153,9 +176,16 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         readlinkat => links::read(&mut world.storage, call, b.pointer(), c.pointer(), d.int()),
         getdents64 => listing::list(world, call, a.fd(), b.pointer(), c.int()),
 
+        // Shared memory
+        mmap => mappings::map(world, call, c.int(), e.fd()),
+        mprotect => mappings::allow_writes(&world.processes, &mut world.storage, call, a.buffer(b)),
+        msync => mappings::sync(&mut world.storage, call, a.buffer(b), c.int()),
+        shmctl => system_v::control_memory(&world.storage, call, b.int(), c.pointer()),
+        semctl => system_v::control_semaphores(&world.storage, call, c.int(), d.pointer()),
+
         // Names
         mkdirat => names::make(&mut world.storage, call, a.at(b), NewName::Folder),
-        mknodat => names::make(&mut world.storage, call, a.at(b), NewName::File),
+        mknodat => named_pipes::make_node(world, call, a.at(b), c.uint()),
         symlinkat => names::make(&mut world.storage, call, b.at(c), NewName::File),
         linkat => names::make(&mut world.storage, call, c.at(d), NewName::Link),
         unlinkat => names::remove(&mut world.storage, call, a.at(b), c.int()),
@@ -171,48 +201,34 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         sched_getaffinity => machine::tell_processors(&world.machines, call, b.ulong(), c.pointer()),
         getcpu => machine::tell_processor(call, a.pointer(), b.pointer()),
         mincore => machine::tell_resident_pages(call, a.buffer(b), c.pointer()),
+        sched_rr_get_interval => machine::tell_time_slice(call, b.pointer()),
         getpriority => Ok(Outcome::Return(20)),
-        sched_setaffinity | sched_setscheduler | sched_setparam | sched_setattr | setpriority | ioprio_set
-        | ioprio_get => Ok(Outcome::DONE),
+        ioprio_get => Ok(Outcome::DONE),
+
+        // The order of threads is the seed's business.
+        sched_setaffinity | sched_setscheduler | sched_setparam | sched_setattr | setpriority | ioprio_set => {
+            call.ignore(format!("`{number}`"));
+            Ok(Outcome::DONE)
+        }
 
         // The harness builds containers.
         openat2 | open_tree | move_mount | fsopen | fsconfig | fsmount | mount_setattr if call.is_of_harness => {
             Ok(Outcome::Pass)
         }
 
-        // Programs know that older kernels lack these, and do without them.
-        clone3
-        | rseq
-        | pidfd_open
-        | pidfd_getfd
-        | pidfd_send_signal
-        | io_uring_setup
-        | io_setup
-        | futex_waitv
-        | userfaultfd
-        | perf_event_open
-        | seccomp
-        | landlock_create_ruleset
-        | name_to_handle_at
-        | cachestat
-        | mseal
-        | map_shadow_stack
-        | statmount
-        | listmount
-        | keyctl
-        | add_key
-        | request_key
-        | move_pages
-        | migrate_pages
-        | quotactl
-        | bpf => Err(Errno::ENOSYS.into()),
+        // The C library tries these in nearly every program.
+        clone3 | rseq => Err(CallError::Refused {
+            what: format!("`{number}`"),
+            treatment: Treatment::Replaced,
+            error: Errno::ENOSYS,
+        }),
 
-        // Most know that not every pair of descriptors supports these.
-        splice | tee | vmsplice => Err(CallError::Refused(format!("`{number}`"))),
+        _ if OF_NEWER_KERNELS.contains(&number) => Err(CallError::absent(format!("`{number}`"), Errno::ENOSYS)),
+        _ if BEYOND_THE_WORLD.contains(&number) => Err(CallError::absent(format!("`{number}`"), Errno::EPERM)),
 
-        // A container may not do these either. They would change the real machine.
+        // A node on a real machine may not do these either.
         settimeofday | clock_settime | syslog | reboot | swapon | swapoff | init_module | finit_module
-        | delete_module | acct | ptrace | process_vm_readv | process_vm_writev | kcmp => Err(Errno::EPERM.into()),
+        | delete_module | acct => Err(Errno::EPERM.into()),
 
         _ => arch::calls::evaluate(world, call),
     }

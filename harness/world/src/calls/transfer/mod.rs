@@ -1,7 +1,9 @@
 //! The calls that move bytes, in all their forms and for all kinds of descriptors.
 
+mod control;
 mod receive;
 mod send;
+mod splice;
 
 use std::mem::offset_of;
 use std::time::Duration;
@@ -10,16 +12,24 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::files::SYNC_FLAGS;
-use super::{Call, CallResult, Outcome};
-use crate::abi::{Buffer, Cmsghdr, Fd, Mmsghdr, Msghdr, Pointer, Room, split_value};
-use crate::descriptor::{Description, Kind, events};
-use crate::net::Network;
+use super::{Call, CallError, CallResult, Outcome};
+use crate::abi::{Buffer, Fd, Mmsghdr, Msghdr, Pointer, Room};
+use crate::descriptor::{Description, Kind, Stream, events};
+use crate::net::{Network, Protocol};
 use crate::wait::Wait;
+use crate::world::World;
 pub(super) use receive::receive;
 pub(super) use send::{send, send_file};
+pub(super) use splice::{splice, splice_memory, tee};
 
 /// The most bytes that are copied to or from a stream at a time.
 const PIECE_BYTES: usize = 256 << 10;
+
+/// The most messages of one call (`UIO_MAXIOV`).
+const MAX_MESSAGES: u32 = 1_024;
+
+/// The interval at which a call tries a Unix socket again whose queue is full.
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The forms in which a call names its bytes.
 #[derive(Clone, Copy)]
@@ -37,7 +47,7 @@ pub(super) enum Bytes {
     From(Buffer, i32, Room),
     /// With those flags.
     Message(Pointer<Msghdr>, i32),
-    /// The same for several, of which only the first is moved.
+    /// The same for one of several.
     Messages(Pointer<Mmsghdr>, i32),
 }
 
@@ -60,7 +70,7 @@ struct Transfer {
 }
 
 impl Transfer {
-    fn read(call: &Call, bytes: Bytes) -> Result<Transfer, Errno> {
+    fn read(call: &Call, bytes: Bytes) -> Result<Transfer, CallError> {
         let plain = Transfer::default();
 
         Ok(match bytes {
@@ -70,7 +80,10 @@ impl Transfer {
             Bytes::ManyAt(first, count, offset, file_flags) => {
                 // Programs know that `RWF_NOWAIT` may be refused. It would let the page cache decide.
                 if file_flags & !(libc::RWF_HIPRI | libc::RWF_APPEND | SYNC_FLAGS) != 0 {
-                    return Err(Errno::EOPNOTSUPP);
+                    return Err(CallError::absent(
+                        format!("the flags {file_flags:#x} of `preadv2`"),
+                        Errno::EOPNOTSUPP,
+                    ));
                 }
 
                 let offset = if offset == u64::MAX { None } else { Some(offset) };
@@ -140,7 +153,8 @@ pub(super) fn await_ready(
     if blocks(description, flags) {
         let deadline = call.deadline(time_limit(network, description, event));
         if !call.has_passed(deadline) {
-            return Outcome::Wait(Wait::restartable(deadline).on(description.source()));
+            let wait = Wait { ends_at_stop: deadline.is_some(), ..Wait::restartable(deadline) };
+            return Outcome::Wait(wait.on(description.source()));
         }
     }
 
@@ -159,21 +173,52 @@ fn time_limit(network: &Network, description: &Description, event: u32) -> Optio
     }
 }
 
-/// Returns the descriptors that the control data of a message passes (unix(7), `SCM_RIGHTS`).
-fn passed_descriptors(call: &Call, control: Buffer) -> Result<Vec<Fd>, Errno> {
-    let bytes = call.tracee.read_array(control.start, control.length.min(1 << 16))?;
-    let mut rest = bytes.as_slice();
-    let mut descriptors = Vec::new();
-
-    while let Some((header, behind)) = split_value::<Cmsghdr>(rest)
-        && let Some(length) = (header.length as usize).checked_sub(size_of::<Cmsghdr>())
-    {
-        let length = length.min(behind.len());
-        if (header.level, header.kind) == (libc::SOL_SOCKET, libc::SCM_RIGHTS) {
-            let (numbers, _) = behind[..length].as_chunks();
-            descriptors.extend(numbers.iter().map(|number| Fd(i32::from_ne_bytes(*number))));
-        }
-        rest = behind.get(length.next_multiple_of(align_of::<Cmsghdr>())..).unwrap_or_default();
+/// Ends an evaluation that has found the queue of another Unix socket full. No event tells when that has room again, so the
+/// call is made again after a while.
+pub(super) fn await_other_socket(call: &mut Call, stream: &Stream) -> CallResult {
+    let deadline = call.deadline(stream.timeout(libc::SO_SNDTIMEO));
+    if call.has_passed(deadline) {
+        return Err(Errno::EAGAIN.into());
     }
-    Ok(descriptors)
+    Ok(Outcome::Wait(Wait { deadline: Some(call.after(RETRY_INTERVAL)), ..Wait::restartable(deadline) }))
+}
+
+/// Handles sendmmsg(2) or recvmmsg(2) for so many messages, each of which `transfer` moves.
+pub(super) fn several(
+    world: &mut World,
+    call: &mut Call,
+    descriptor: Fd,
+    first: Pointer<Mmsghdr>,
+    count: u32,
+    flags: i32,
+    transfer: fn(&mut World, &mut Call, Fd, Bytes) -> CallResult,
+) -> CallResult {
+    if count == 0 {
+        return Ok(Outcome::DONE);
+    }
+
+    // The kernel moves all messages of a Unix socket by itself, and hardly any program has several for a connection.
+    let socket = call.descriptors.socket(descriptor);
+    if !socket.is_some_and(|socket| world.network.protocol(socket) == Protocol::Udp) {
+        return transfer(world, call, descriptor, Bytes::Messages(first, flags));
+    }
+
+    // A datagram is moved whole, so the progress of the call counts messages.
+    while call.state.progress < count.min(MAX_MESSAGES) as usize {
+        let moved = call.state.progress;
+        let has_enough = moved > 0 && flags & libc::MSG_WAITFORONE != 0;
+        let flags = if has_enough { flags | libc::MSG_DONTWAIT } else { flags };
+
+        call.state.progress = 0;
+        let outcome =
+            transfer(world, call, descriptor, Bytes::Messages(first.field(moved * size_of::<Mmsghdr>()), flags));
+        call.state.progress = moved;
+
+        match outcome {
+            Ok(Outcome::Return(1)) => call.state.progress += 1,
+            Ok(Outcome::Idle(_)) | Err(CallError::Errno(_)) if moved > 0 => break,
+            other => return other,
+        }
+    }
+    Ok(Outcome::count(call.state.progress))
 }

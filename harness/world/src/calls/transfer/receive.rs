@@ -8,13 +8,13 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::{Bytes, PIECE_BYTES, Transfer, await_ready, blocks, passed_descriptors};
-use crate::abi::{Buffer, Fd, Msghdr, MsghdrEnd};
+use super::control::{self, ControlMessage};
+use super::{Bytes, PIECE_BYTES, Transfer, await_ready, blocks};
+use crate::abi::{Buffer, Fd, InotifyEvent, Msghdr, MsghdrEnd, bytes_of, split_value};
 use crate::calls::{Call, CallError, CallResult, Outcome, files, machine};
-use crate::descriptor::{Description, Kind, Stream, Text, events, path_of};
-use crate::net::interfaces::netlink_address;
-use crate::net::{Datagram, Network, Protocol, SocketId};
-use crate::proc_files;
+use crate::descriptor::{Description, Kind, Stream, StreamKind, Streams, Text, events, path_of};
+use crate::kernel_files;
+use crate::net::{Datagram, Network, Protocol, SocketId, netlink};
 use crate::world::World;
 
 /// A call that reads from a description.
@@ -38,6 +38,17 @@ impl Reading<'_> {
         match &description.kind {
             Kind::File(file) => {
                 files::check_read(&mut world.storage, file)?;
+
+                // At the end of a file, Linux does not look at the alignment.
+                if let Err(error) = file.check_alignment(transfer.offset, &transfer.buffers)
+                    && file.bytes_from(transfer.offset.map(u64::cast_signed))? > 0
+                {
+                    return Err(error.into());
+                }
+
+                if !self.call.is_of_harness {
+                    file.inode.note_read(self.call.time_of_day());
+                }
                 Ok(Outcome::Pass)
             }
             Kind::Device | Kind::Epoll(_) => Ok(Outcome::Pass),
@@ -52,30 +63,30 @@ impl Reading<'_> {
             Kind::Socket(socket) => match world.network.protocol(*socket) {
                 Protocol::Tcp if self.peeks() => self.peek_at_connection(&mut world.network, *socket),
                 Protocol::Tcp => self.read_connection(&mut world.network, *socket),
-                Protocol::Udp => self.read_datagram(&mut world.network, *socket),
+                Protocol::Udp => self.read_datagram(world, *socket),
             },
             Kind::Netlink(answers) => {
                 let next =
                     if self.peeks() { answers.borrow().front().cloned() } else { answers.borrow_mut().pop_front() };
                 match next {
-                    Some(answer) => self.deliver(&answer, &netlink_address(0)),
+                    Some(answer) => self.deliver(&answer, &netlink::address(0), &[]),
                     None => self.wait(&world.network),
                 }
             }
 
             Kind::Signals(_) if world.readiness(self.call, description) == 0 => self.wait(&world.network),
-            Kind::Signals(_) => Ok(Outcome::Pass),
+            Kind::Signals(_) => self.read_and_edit(hide_times_of_children),
 
             Kind::Counter { .. } | Kind::Timer(_) if transfer.length() < size_of::<u64>() => Err(Errno::EINVAL.into()),
             Kind::Counter { value, .. } if value.get() == 0 => self.wait(&world.network),
             Kind::Counter { value, is_semaphore } => {
                 let taken = if *is_semaphore { 1 } else { value.get() };
                 value.set(value.get() - taken);
-                self.deliver(&taken.to_ne_bytes(), &[])
+                self.deliver(&taken.to_ne_bytes(), &[], &[])
             }
             Kind::Timer(timer) => match world.timers.take_expirations(*timer) {
                 0 => self.wait(&world.network),
-                expirations => self.deliver(&expirations.to_ne_bytes(), &[]),
+                expirations => self.deliver(&expirations.to_ne_bytes(), &[], &[]),
             },
         }
     }
@@ -91,7 +102,7 @@ impl Reading<'_> {
 
         // Programs keep such files open, and read them again from the beginning.
         if std::mem::replace(was_read, true) && start == 0 {
-            *bytes = proc_files::made_up(world, call, &path_of(&*copy), copy).unwrap_or_default();
+            *bytes = kernel_files::made_up(world, call, &path_of(&*copy), copy).unwrap_or_default();
         }
 
         let rest = bytes.get(start..).unwrap_or_default();
@@ -116,24 +127,45 @@ impl Reading<'_> {
         }
 
         if length > 0 && stream.readiness() & (events::READABLE | events::ENDS) == 0 {
-            return self.wait(&world.network);
+            let would_fail = self.transfer.offset.is_some() || !stream.is_open_for(events::READABLE);
+            return if would_fail { Ok(Outcome::Pass) } else { self.wait(&world.network) };
         }
 
         world.streams.touch();
-        if self.transfer.control.length == 0 || !world.streams.has_sockets_in_flight() {
+        if stream.kind == StreamKind::Inotify {
+            return self.read_and_edit(|events| renumber_cookies(&mut world.streams, events));
+        }
+        if self.transfer.control.length == 0 {
             return Ok(Outcome::Pass);
         }
 
-        // A socket of the world must be in the table before anything else happens to its descriptor.
         let result = self.call.execute()?;
         let length = self.call.tracee.read(self.transfer.header)?.control_length as usize;
-        for descriptor in passed_descriptors(self.call, Buffer { length, ..self.transfer.control })? {
+        let control = Buffer { length, ..self.transfer.control };
+        control::correct_stamps(self.call, control)?;
+
+        if !world.streams.has_sockets_in_flight() {
+            return Ok(Outcome::Return(result));
+        }
+
+        // A socket of the world must be in the table before anything else happens to its descriptor.
+        for descriptor in control::passed_descriptors(self.call, control)? {
             let received = world.description(self.call, descriptor)?;
             if !self.peeks() {
                 world.streams.note_arrival(&received);
             }
         }
         Ok(Outcome::Return(result))
+    }
+
+    /// Lets the kernel make the call, and changes the bytes that it has read.
+    fn read_and_edit(&mut self, edit: impl FnOnce(&mut [u8])) -> CallResult {
+        let length = self.call.execute()?;
+        let mut bytes = self.call.tracee.gather(&self.transfer.buffers, length as usize)?;
+
+        edit(&mut bytes);
+        self.call.tracee.scatter(&self.transfer.buffers, &bytes)?;
+        Ok(Outcome::Return(length))
     }
 
     /// Reads in the place of a caller that would wait in the kernel until its buffers are full.
@@ -159,7 +191,7 @@ impl Reading<'_> {
             self.call.tracee.scatter(&Buffer::after(&self.transfer.buffers, progress), &bytes[..count])?;
             self.call.state.progress += count;
         }
-        self.complete(self.call.state.progress, &[], 0)
+        self.complete(self.call.state.progress)
     }
 
     fn read_connection(&mut self, network: &mut Network, socket: SocketId) -> CallResult {
@@ -169,7 +201,7 @@ impl Reading<'_> {
 
             // An error is kept for the next call.
             if progress > 0 && network.unread_bytes(socket) == 0 && network.readiness(socket) & events::ERROR != 0 {
-                return self.complete(progress, &[], 0);
+                return self.complete(progress);
             }
 
             let bytes = match network.peek(socket, wanted) {
@@ -185,7 +217,7 @@ impl Reading<'_> {
             network.consume(socket, bytes.len());
 
             if !self.transfer.has(libc::MSG_WAITALL) || bytes.is_empty() || bytes.len() == wanted {
-                return self.complete(progress + bytes.len(), &[], 0);
+                return self.complete(progress + bytes.len());
             }
             self.call.state.progress += bytes.len();
         }
@@ -203,21 +235,23 @@ impl Reading<'_> {
         }
 
         if !may_grow || bytes.len() == transfer.length() {
-            return self.complete(bytes.len(), &[], 0);
+            return self.complete(bytes.len());
         }
         self.call.state.progress = bytes.len();
         self.await_more(network)
     }
 
-    fn read_datagram(&mut self, network: &mut Network, socket: SocketId) -> CallResult {
-        match network.take_datagram(socket, self.peeks()) {
-            Ok(Datagram { from, bytes }) => {
-                let from = from.map(|from| network.family(socket).encode(from)).unwrap_or_default();
-                self.deliver(&bytes, &from)
-            }
-            Err(Errno::EAGAIN) => self.wait(network),
-            Err(error) => Err(error.into()),
-        }
+    fn read_datagram(&mut self, world: &mut World, socket: SocketId) -> CallResult {
+        let network = &mut world.network;
+        let Datagram { arrival, bytes } = match network.take_datagram(socket, self.peeks()) {
+            Err(Errno::EAGAIN) => return self.wait(network),
+            taken => taken?,
+        };
+        let Some(arrival) = arrival else { return self.deliver(&bytes, &[], &[]) };
+
+        let interfaces = world.machines.interfaces(self.call.machine);
+        let messages = control::of_datagram(network, &interfaces, self.call, socket, &arrival);
+        self.deliver(&bytes, &network.family(socket).encode(arrival.from), &messages)
     }
 
     fn wait(&mut self, network: &Network) -> CallResult {
@@ -227,30 +261,55 @@ impl Reading<'_> {
     /// Waits for further bytes. A signal or a time limit ends the call with those that it has, so its header is completed now.
     fn await_more(&mut self, network: &Network) -> CallResult {
         if self.call.state.progress > 0 {
-            self.complete(self.call.state.progress, &[], 0)?;
+            self.complete(self.call.state.progress)?;
         }
         self.wait(network)
     }
 
     /// Gives the caller as much of a message as it has room for.
-    fn deliver(&self, message: &[u8], sender: &[u8]) -> CallResult {
+    fn deliver(&self, message: &[u8], sender: &[u8], control: &[ControlMessage]) -> CallResult {
         let kept = message.len().min(self.transfer.length());
         self.call.tracee.scatter(&self.transfer.buffers, &message[..kept])?;
 
         let reported = if self.transfer.has(libc::MSG_TRUNC) { message.len() } else { kept };
-        self.complete(reported, sender, if kept < message.len() { libc::MSG_TRUNC } else { 0 })
+        let (control_length, is_control_cut) = control::write(self.call, self.transfer.control, control)?;
+
+        let flag_if = |condition, flag| if condition { flag } else { 0 };
+        let flags = flag_if(kept < message.len(), libc::MSG_TRUNC) | flag_if(is_control_cut, libc::MSG_CTRUNC);
+        self.complete_message(reported, sender, MsghdrEnd { control_length: control_length.to_ne_bytes(), flags })
+    }
+
+    /// Ends a call that has read so many bytes of a stream.
+    fn complete(&self, bytes: usize) -> CallResult {
+        self.complete_message(bytes, &[], MsghdrEnd::default())
     }
 
     /// Writes all that the call returns beside the bytes.
-    fn complete(&self, bytes: usize, sender: &[u8], flags: i32) -> CallResult {
+    fn complete_message(&self, bytes: usize, sender: &[u8], end: MsghdrEnd) -> CallResult {
         let Reading { call, transfer, .. } = self;
         call.tracee.write_address(transfer.sender, sender)?;
 
-        // One copy empties the control data, and sets the flags.
         if !transfer.header.is_null() {
-            let end = transfer.header.field(offset_of!(Msghdr, control_length));
-            call.tracee.write(end, &MsghdrEnd { flags, ..MsghdrEnd::default() })?;
+            call.tracee.write(transfer.header.field(offset_of!(Msghdr, control_length)), &end)?;
         }
         transfer.moved(call, bytes)
+    }
+}
+
+/// Removes the real CPU times from the records of a signalfd.
+fn hide_times_of_children(records: &mut [u8]) {
+    for record in records.chunks_exact_mut(size_of::<libc::signalfd_siginfo>()) {
+        record[offset_of!(libc::signalfd_siginfo, ssi_utime)..offset_of!(libc::signalfd_siginfo, ssi_addr)].fill(0);
+    }
+}
+
+/// Gives the events of inotify the world's own cookies.
+fn renumber_cookies(streams: &mut Streams, mut events: &mut [u8]) {
+    while let Some((event, _)) = split_value::<InotifyEvent>(events) {
+        if event.cookie != 0 {
+            let renumbered = InotifyEvent { cookie: streams.number_of_cookie(event.cookie), ..event };
+            events[..size_of_val(&event)].copy_from_slice(bytes_of(&[renumbered]));
+        }
+        events = events.get_mut(size_of_val(&event) + event.name_length as usize..).unwrap_or_default();
     }
 }

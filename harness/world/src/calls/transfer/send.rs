@@ -9,13 +9,13 @@ use nix::libc;
 use nix::sys::socket::{ControlMessage, MsgFlags, UnixCredentials, getsockopt, sendmsg, sockopt};
 use nix::unistd::{Whence, lseek, write};
 
-use super::{Bytes, PIECE_BYTES, Transfer, await_ready, blocks, passed_descriptors};
+use super::{Bytes, PIECE_BYTES, Transfer, await_other_socket, await_ready, blocks, control};
 use crate::abi::{Buffer, Fd, Pointer};
 use crate::calls::files::{self, FileWrite};
 use crate::calls::sockets::address_for;
 use crate::calls::{Call, CallError, CallResult, Outcome};
 use crate::descriptor::{Description, Kind, OpenFile, PassedSocket, Stream, events};
-use crate::net::{Network, Protocol, SocketId, interfaces};
+use crate::net::{Network, Protocol, SocketId, netlink};
 use crate::process::Processes;
 use crate::record::Recorder;
 use crate::world::World;
@@ -57,7 +57,7 @@ pub(in crate::calls) fn send_file(
     let target = world.description(call, target)?;
     let origin = world.description(call, origin)?;
     let Some(file) = origin.file() else {
-        return Err(CallError::Refused("a `sendfile` from this kind of descriptor".to_owned()));
+        return Err(CallError::refused("a `sendfile` from this kind of descriptor", Errno::EINVAL));
     };
     files::check_read(&mut world.storage, file)?;
     let given = call.tracee.read_optional(offset_place)?;
@@ -68,10 +68,11 @@ pub(in crate::calls) fn send_file(
         }
         Kind::Stream(_) => Ok(PIECE_BYTES),
         Kind::File(target) => {
-            let write = FileWrite { offset: None, length: file.bytes_from(given)?.min(most), flags: 0 };
+            let write = FileWrite { buffers: None, offset: None, length: file.bytes_from(given)?.min(most), flags: 0 };
             return files::write(&mut world.storage, call, target, write);
         }
-        _ => return Err(CallError::Refused("a `sendfile` to this kind of descriptor".to_owned())),
+        Kind::Device => return Ok(Outcome::Pass),
+        _ => return Err(CallError::refused("a `sendfile` to this kind of descriptor", Errno::EINVAL)),
     };
 
     let offset = file.offset_or_position(given)?;
@@ -96,7 +97,12 @@ impl Writing<'_> {
         match &description.kind {
             Kind::File(file) => {
                 let length = transfer.length() as u64;
-                let write = FileWrite { offset: transfer.offset, length, flags: transfer.file_flags };
+                let write = FileWrite {
+                    buffers: Some(&transfer.buffers),
+                    offset: transfer.offset,
+                    length,
+                    flags: transfer.file_flags,
+                };
                 files::write(&mut world.storage, self.call, file, write)
             }
             Kind::Text(_) | Kind::Random | Kind::Device | Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_) => {
@@ -108,7 +114,9 @@ impl Writing<'_> {
             Kind::Socket(_) if transfer.has(libc::MSG_OOB) => {
                 Err(CallError::unsupported("urgent data of TCP (`MSG_OOB`)"))
             }
-            Kind::Socket(_) if transfer.has(libc::MSG_FASTOPEN) => Err(Errno::EOPNOTSUPP.into()),
+            Kind::Socket(_) if transfer.has(libc::MSG_FASTOPEN) => {
+                Err(CallError::absent("`MSG_FASTOPEN`", Errno::EOPNOTSUPP))
+            }
             Kind::Socket(socket) => match world.network.protocol(*socket) {
                 Protocol::Tcp => self.write_connection(world, *socket),
                 Protocol::Udp => self.write_datagram(&mut world.network, &mut world.recorder, *socket),
@@ -117,9 +125,7 @@ impl Writing<'_> {
             Kind::Netlink(answers) => {
                 let request: Vec<u8> =
                     self.call.tracee.gather(&transfer.buffers, transfer.length().min(ATOMIC_BYTES))?;
-                answers
-                    .borrow_mut()
-                    .extend(interfaces::answer(&world.machines.interfaces(self.call.machine), &request));
+                answers.borrow_mut().extend(netlink::answer(&world.machines.interfaces(self.call.machine), &request));
                 world.scheduler.notify(description.source());
                 transfer.moved(self.call, transfer.length())
             }
@@ -147,10 +153,7 @@ impl Writing<'_> {
             return Ok(Outcome::count(self.call.state.progress));
         }
 
-        if error == Errno::EPIPE && !self.transfer.has(libc::MSG_NOSIGNAL) {
-            world.processes.send_to_thread(&mut world.scheduler, self.call.thread, libc::SIGPIPE);
-        }
-        Err(error.into())
+        Err(fail_to_write(world, self.call, error, self.transfer.flags))
     }
 
     fn note_sent(&self, recorder: &mut Recorder, bytes: &[u8]) {
@@ -176,6 +179,9 @@ impl Writing<'_> {
             let bytes = self.next_piece(room)?;
             self.note_sent(&mut world.recorder, &bytes);
             world.network.write(socket, &bytes);
+            if self.transfer.has(libc::MSG_MORE) {
+                world.network.expect_more(socket);
+            }
 
             self.call.state.progress += bytes.len();
             if self.call.state.progress == self.transfer.length() {
@@ -193,7 +199,7 @@ impl Writing<'_> {
 
         let bytes: Vec<u8> = call.tracee.gather(&transfer.buffers, transfer.length())?;
         self.note_sent(recorder, &bytes);
-        network.send_datagram(socket, to, bytes)?;
+        network.send_datagram(socket, control::chosen_source(call, transfer.control)?, to, bytes)?;
         transfer.moved(call, transfer.length())
     }
 
@@ -208,8 +214,10 @@ impl Writing<'_> {
             return if is_filling(stream) { self.wait(&world.network) } else { Ok(Outcome::Repeat) };
         }
 
-        let may_be_cut = self.transfer.length() > ATOMIC_BYTES && self.transfer.receiver.start.is_null();
-        let may_wait = blocks(self.description, self.transfer.flags) && (may_be_cut || is_filling(stream));
+        let names_receiver = !self.transfer.receiver.start.is_null();
+        let may_be_cut = self.transfer.length() > ATOMIC_BYTES;
+        let may_wait =
+            blocks(self.description, self.transfer.flags) && (names_receiver || may_be_cut || is_filling(stream));
         if !may_wait && self.transfer.control.length == 0 {
             return Ok(Outcome::Pass);
         }
@@ -218,6 +226,9 @@ impl Writing<'_> {
         let passed = self.sockets_to_pass(world)?;
         let result = if may_wait { stream.without_waiting(|| self.call.execute()) } else { self.call.execute() };
         let written = match result {
+            Err(CallError::Errno(Errno::EAGAIN)) if may_wait && names_receiver && !is_filling(stream) => {
+                return await_other_socket(self.call, stream);
+            }
             Err(CallError::Errno(Errno::EAGAIN)) => return self.wait(&world.network),
             result => result? as usize,
         };
@@ -234,7 +245,7 @@ impl Writing<'_> {
     /// Returns the sockets of the world that the message passes.
     fn sockets_to_pass(&self, world: &mut World) -> Result<Vec<PassedSocket>, CallError> {
         let mut sockets = Vec::new();
-        for descriptor in passed_descriptors(self.call, self.transfer.control)? {
+        for descriptor in control::passed_descriptors(self.call, self.transfer.control)? {
             let description = world.description(self.call, descriptor)?;
             match description.kind {
                 Kind::Socket(_) | Kind::Netlink(_) => {
@@ -281,12 +292,20 @@ impl Writing<'_> {
     }
 }
 
+/// Returns the error of a write with these flags of send(2). If nobody reads, its thread gets SIGPIPE, too.
+pub(super) fn fail_to_write(world: &mut World, call: &Call, error: Errno, flags: i32) -> CallError {
+    if error == Errno::EPIPE && flags & libc::MSG_NOSIGNAL == 0 {
+        world.processes.send_to_thread(&mut world.scheduler, call.thread, libc::SIGPIPE);
+    }
+    error.into()
+}
+
 fn is_filling(stream: &Stream) -> bool {
     stream.readiness() & (events::WRITABLE | events::ALWAYS) == 0
 }
 
 /// Writes what a stream takes now, in the caller's name. Rust's runtime ignores the SIGPIPE.
-fn write_for(processes: &Processes, call: &Call, stream: &Stream, bytes: &[u8]) -> Result<usize, Errno> {
+pub(super) fn write_for(processes: &Processes, call: &Call, stream: &Stream, bytes: &[u8]) -> Result<usize, Errno> {
     let is_socket = getsockopt(&stream.copy, sockopt::SockType).is_ok();
     if is_socket && let Some(credentials) = credentials(processes, call) {
         let control = [ControlMessage::ScmCredentials(&credentials)];

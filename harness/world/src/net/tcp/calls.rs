@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use nix::errno::Errno;
 
 use super::{Connection, Listener, SegmentKind, State, copy_of};
-use crate::net::{Ends, Network, Port, Protocol, Role, SocketId};
+use crate::net::{Claim, Ends, Network, Port, Protocol, Role, SocketId};
 
 /// The longest queue of a listener (`somaxconn`).
 const MAX_BACKLOG: usize = 4_096;
@@ -99,8 +99,11 @@ impl Network {
 
         // A socket that connects again needs another token.
         self.last_socket += 1;
-        let connection = Connection::new(ends, peer_host, SocketId(self.last_socket), State::Connecting, self.now);
+        let claim = Claim::of(self.socket(id), ends.local.ip());
+        let connection =
+            Connection::new(ends, peer_host, SocketId(self.last_socket), claim, State::Connecting, self.now);
         self.connections.insert(ends, id);
+        self.claims.add(ends.port(), claim);
 
         let socket = self.socket_mut(id);
         socket.local = Some(ends.local);
@@ -134,6 +137,11 @@ impl Network {
         self.note_output(id);
         self.connection(id).output.bytes.extend(bytes);
         self.send_more(id);
+    }
+
+    /// Notes that the last write had `MSG_MORE`. Linux would have held it back, so the next one must not wait for it.
+    pub(crate) fn expect_more(&mut self, id: SocketId) {
+        self.connection(id).output.small_end = 0;
     }
 
     /// Starts the time for which the output of a connection waits, unless some does already.
@@ -170,7 +178,10 @@ impl Network {
 
     /// Removes bytes that were read, and tells the peer if that has opened the window.
     pub(crate) fn consume(&mut self, id: SocketId, count: usize) {
-        let buffer = self.socket(id).options.receive_buffer();
+        let now = self.now;
+        self.connection(id).input.tuning.note_read(count, now);
+
+        let buffer = self.receive_buffer(id);
         let Connection { input, state, .. } = self.connection(id);
         input.bytes.drain(..count);
 
@@ -209,7 +220,8 @@ impl Network {
 
     fn end_output(&mut self, id: SocketId) {
         self.note_output(id);
-        let output = &mut self.connection(id).output;
+        let Connection { output, input, .. } = self.connection(id);
+        output.has_ended_first |= output.end.is_none() && !input.has_ended();
         output.end = Some(output.written());
         self.send_more(id);
     }

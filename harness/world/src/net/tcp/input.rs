@@ -2,8 +2,8 @@
 
 use nix::errno::Errno;
 
-use super::{Connection, Input, Segment, SegmentKind, State};
-use crate::net::{Ends, Host, Network, Payload, Role, Socket, SocketId};
+use super::{Connection, Input, PACKET_BYTES, Segment, SegmentKind, State};
+use crate::net::{Claim, Ends, Host, Network, Payload, Role, Socket, SocketId};
 
 impl Network {
     pub(in crate::net) fn receive_segment(&mut self, ends: Ends, sender: Host, segment: Segment) {
@@ -38,7 +38,9 @@ impl Network {
             return;
         }
 
-        let mut connection = Connection::new(ends, sender, syn.token, State::Accepting(listener), self.now);
+        let claim = Claim::of(self.socket(listener), ends.local.ip());
+        let mut connection = Connection::new(ends, sender, syn.token, claim, State::Accepting(listener), self.now);
+        connection.echo = syn.sent;
         connection.output.window_end = syn.window_end;
 
         let role = Role::Connection(connection);
@@ -46,6 +48,7 @@ impl Network {
         let id =
             self.add(Socket { host: ends.host, family: *family, local: Some(ends.local), options, error: None, role });
         self.connections.insert(ends, id);
+        self.claims.add(ends.port(), claim);
 
         self.emit(id, SegmentKind::SynAck);
         self.await_acknowledgement(id);
@@ -56,6 +59,12 @@ impl Network {
         let connection = self.connection(id);
         connection.last_heard = now;
         connection.probes = 0;
+        connection.echo = segment.sent;
+
+        let ends_handshake = connection.state != State::Open && !matches!(segment.kind, SegmentKind::Syn);
+        if ends_handshake || segment.acknowledged > connection.output.acknowledged {
+            connection.round_trip.add(now - segment.echo);
+        }
 
         match (connection.state, &segment.kind) {
             (State::Connecting, SegmentKind::Reset) => return self.end_connection(id, Some(Errno::ECONNREFUSED)),
@@ -82,24 +91,34 @@ impl Network {
         self.note_acknowledgement(id, &segment);
         match segment.kind {
             SegmentKind::Data { position, bytes, is_last } => {
-                let Connection { input, is_orphan, .. } = self.connection(id);
+                let Connection { input, is_orphan, ends, peer_host, .. } = self.connection(id);
 
                 // Nobody will ever read new bytes.
                 if *is_orphan && !bytes.is_empty() && position + bytes.len() as u64 > input.next {
                     return self.abort(id, Errno::ECONNABORTED);
                 }
 
+                input.last_arrival = Some(now);
+                if ends.host != *peer_host && bytes.len() as u64 >= PACKET_BYTES {
+                    input.tuning.round_trip = now - segment.echo;
+                }
+
+                let is_in_order = position == input.next && input.early.is_empty() && !is_last;
                 if input.add(position, bytes, is_last) {
                     self.changed.push(id);
                 }
-                self.emit(id, SegmentKind::Acknowledgement);
+                if is_in_order { self.acknowledge_soon(id) } else { self.emit(id, SegmentKind::Acknowledgement) }
             }
             SegmentKind::SynAck | SegmentKind::Probe => self.emit(id, SegmentKind::Acknowledgement),
             SegmentKind::Syn | SegmentKind::Acknowledgement | SegmentKind::Reset => {}
         }
 
-        let Connection { input, output, .. } = self.connection(id);
+        let Connection { input, output, ends, claim, .. } = self.connection(id);
         if input.has_ended() && output.end.is_some() && output.is_delivered() {
+            if output.has_ended_first {
+                let (port, claim) = (ends.port(), *claim);
+                self.claims.begin_time_wait(port, claim, now);
+            }
             self.end_connection(id, None);
         }
     }
@@ -124,7 +143,7 @@ impl Network {
     fn note_acknowledgement(&mut self, id: SocketId, segment: &Segment) {
         let now = self.now;
         let buffer = self.socket(id).options.send_buffer();
-        let Connection { output, retransmission, .. } = self.connection(id);
+        let Connection { output, congestion, retransmission, .. } = self.connection(id);
 
         let had_room = output.has_room(buffer);
         let has_advanced = segment.acknowledged > output.acknowledged;
@@ -134,6 +153,8 @@ impl Network {
         let mut timer = None;
         if has_advanced || has_opened {
             let freed = segment.acknowledged.saturating_sub(output.acknowledged) as usize;
+            congestion.note_acknowledgement(freed as u64, output.sent - output.acknowledged);
+
             output.bytes.drain(..freed.min(output.bytes.len()));
             output.acknowledged = output.acknowledged.max(segment.acknowledged);
             output.sent = output.sent.max(output.acknowledged);
@@ -151,7 +172,7 @@ impl Network {
             segment.has_gap && segment.acknowledged == output.acknowledged && output.sent > output.acknowledged;
         let mut missed = None;
         if is_missed && output.resent.replace(output.acknowledged) != Some(output.acknowledged) {
-            missed = output.segment_at(output.acknowledged);
+            missed = output.segment_at(output.acknowledged, *congestion);
         }
 
         if !had_room && output.has_room(buffer) {

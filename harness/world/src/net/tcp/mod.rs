@@ -1,11 +1,13 @@
 //! TCP (RFC 9293) with the errors, events and timers of Linux (tcp(7)).
 //!
 //! It has a handshake, acknowledgements, windows, retransmission with back-off and keep-alive, so that partitions and
-//! lost packets show as they do on real sockets. It has no congestion control, Nagle's delay or `TIME_WAIT`: each would
-//! only make a program wait longer, or fail where it does not here.
+//! lost packets show as they do on real sockets. Slow start, Nagle's algorithm and delayed acknowledgements make
+//! programs wait where Linux does.
 
 mod calls;
+mod info;
 mod input;
+mod pacing;
 mod timers;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,12 +16,17 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 
-use super::{Ends, Host, Network, Payload, Role, SocketId};
+use super::{Claim, Ends, Event, Host, Network, Payload, Role, SocketId};
 use crate::descriptor::events::{HANG_UP, READ_HANG_UP, READABLE, WRITABLE};
 use crate::time::Entry;
+use pacing::{ACKNOWLEDGEMENT_DELAY, BufferTuning, CongestionWindow, RoundTrip};
 
 /// The most bytes of one segment. Linux hands so many to a network card at once.
 const MAX_SEGMENT_BYTES: u64 = 64 << 10;
+
+/// The most bytes of one packet on the wire (the MSS): between hosts, and on the loopback.
+const PACKET_BYTES: u64 = 1_448;
+const LOOPBACK_PACKET_BYTES: u64 = 32_768;
 
 /// A socket that listens.
 pub(super) struct Listener {
@@ -40,6 +47,7 @@ pub(super) struct Connection {
     peer_host: Host,
     /// Tells its segments from those of an earlier connection between the same addresses.
     token: SocketId,
+    claim: Claim,
     state: State,
     /// Set once `connect` has reported its result, or if the connection was accepted.
     is_reported: bool,
@@ -47,11 +55,16 @@ pub(super) struct Connection {
     is_orphan: bool,
     output: Output,
     input: Input,
+    round_trip: RoundTrip,
+    congestion: CongestionWindow,
+    /// The time at which the peer has sent its last segment, which each answer repeats (RFC 7323).
+    echo: Duration,
     /// The time of the last segment from the peer.
     last_heard: Duration,
     /// The probes of keep-alive since then.
     probes: u32,
     retransmission: Option<Entry>,
+    delayed_acknowledgement: Option<Entry>,
     keep_alive: Option<Entry>,
 }
 
@@ -82,6 +95,10 @@ struct Output {
     waiting_since: Duration,
     /// The position that was last sent again without a timeout.
     resent: Option<u64>,
+    /// The position behind the last packet that was not full. No other such is sent until that is acknowledged.
+    small_end: u64,
+    /// Set if it has ended before the input did.
+    has_ended_first: bool,
 }
 
 #[derive(Default)]
@@ -95,6 +112,13 @@ struct Input {
     end: Option<u64>,
     /// The end of the window as the peer last got it.
     window_end: u64,
+    /// The position that the peer was last told.
+    acknowledged: u64,
+    /// The time at which bytes have last arrived.
+    last_arrival: Option<Duration>,
+    /// Set while the program answers soon, so that acknowledgements wait for its answers (`pingpong` in Linux).
+    is_answered: bool,
+    tuning: BufferTuning,
     is_shut: bool,
 }
 
@@ -106,6 +130,9 @@ pub(super) struct Segment {
     window_end: u64,
     /// Set if its sender misses bytes before some that it has, which a selective acknowledgement would tell.
     has_gap: bool,
+    sent: Duration,
+    /// The time at which the segment was sent that it answers.
+    echo: Duration,
 }
 
 #[derive(Clone)]
@@ -151,10 +178,12 @@ impl Output {
         buffer.saturating_sub(self.bytes.len()) >= self.bytes.len() / 2
     }
 
-    /// Returns the segment that begins at a position, as far as the window allows.
-    fn segment_at(&self, position: u64) -> Option<SegmentKind> {
+    /// Returns the segment that begins at a position, as far as the peer's window and that of congestion allow.
+    fn segment_at(&self, position: u64, congestion: CongestionWindow) -> Option<SegmentKind> {
         let written = self.written();
-        let stop = written.min(self.window_end).min(position + MAX_SEGMENT_BYTES).max(position);
+        let allowed = self.window_end.min(self.acknowledged + congestion.bytes);
+        let stop = written.min(allowed).min(position + MAX_SEGMENT_BYTES).max(position);
+
         let is_last = self.end == Some(stop);
         if position > written || (stop == position && !is_last) {
             return None;
@@ -163,6 +192,10 @@ impl Output {
         let range = (position - self.acknowledged) as usize..(stop - self.acknowledged) as usize;
         Some(SegmentKind::Data { position, bytes: copy_of(&self.bytes, range), is_last })
     }
+}
+
+fn packet_bytes(host: Host, peer: Host) -> u64 {
+    if host == peer { LOOPBACK_PACKET_BYTES } else { PACKET_BYTES }
 }
 
 /// Copies a range of a queue, in its two pieces.
@@ -177,21 +210,30 @@ fn copy_of(bytes: &VecDeque<u8>, range: std::ops::Range<usize>) -> Vec<u8> {
 }
 
 impl Connection {
-    fn new(ends: Ends, peer_host: Host, token: SocketId, state: State, now: Duration) -> Box<Connection> {
+    fn new(ends: Ends, peer_host: Host, token: SocketId, claim: Claim, state: State, now: Duration) -> Box<Connection> {
         Box::new(Connection {
             ends,
             peer_host,
             token,
+            claim,
             state,
             is_reported: state != State::Connecting,
             is_orphan: false,
             output: Output { waiting_since: now, ..Output::default() },
             input: Input::default(),
+            round_trip: RoundTrip::default(),
+            congestion: CongestionWindow::new(packet_bytes(ends.host, peer_host), now),
+            echo: now,
             last_heard: now,
             probes: 0,
             retransmission: None,
+            delayed_acknowledgement: None,
             keep_alive: None,
         })
+    }
+
+    fn packet_bytes(&self) -> u64 {
+        packet_bytes(self.ends.host, self.peer_host)
     }
 
     pub(super) fn peer(&self) -> Option<SocketAddr> {
@@ -222,21 +264,6 @@ impl Connection {
     }
 }
 
-impl Role {
-    /// Returns the state for `TCP_INFO` (net/tcp_states.h).
-    pub(super) fn tcp_state(&self) -> u8 {
-        let Role::Connection(connection) = self else { return if matches!(self, Role::Listener(_)) { 10 } else { 7 } };
-        match connection.state {
-            State::Open if connection.input.has_ended() => 8,
-            State::Open if connection.output.end.is_some() => 5,
-            State::Open => 1,
-            State::Connecting => 2,
-            State::Accepting(_) => 3,
-            State::Closed => 7,
-        }
-    }
-}
-
 impl Network {
     fn connection(&mut self, id: SocketId) -> &mut Connection {
         match &mut self.socket_mut(id).role {
@@ -245,31 +272,99 @@ impl Network {
         }
     }
 
+    /// Returns the size of the buffer for the input of a connection, which grows unless its program has set it.
+    fn receive_buffer(&mut self, id: SocketId) -> usize {
+        let options = &self.socket(id).options;
+        let size = options.receive_buffer();
+        if options.fixes_receive_buffer() { size } else { size.max(self.connection(id).input.tuning.bytes) }
+    }
+
     /// Sends a segment of a connection, which also says what has arrived and what there is room for.
     fn emit(&mut self, id: SocketId, kind: SegmentKind) {
-        let buffer = self.socket(id).options.receive_buffer();
-        let Connection { ends, peer_host, token, input, .. } = self.connection(id);
+        let sent = self.now;
+        let buffer = self.receive_buffer(id);
+        let Connection { ends, peer_host, token, input, echo, delayed_acknowledgement, .. } = self.connection(id);
 
         // A window never shrinks.
         let room = buffer.saturating_sub(input.bytes.len());
         input.window_end = input.window_end.max(input.next + room as u64);
+        input.acknowledged = input.next;
 
         let has_gap = !input.early.is_empty();
-        let segment = Segment { token: *token, kind, acknowledged: input.next, window_end: input.window_end, has_gap };
+        let segment = Segment {
+            token: *token,
+            kind,
+            acknowledged: input.next,
+            window_end: input.window_end,
+            has_gap,
+            sent,
+            echo: *echo,
+        };
+
         let (ends, peer_host) = (*ends, *peer_host);
+        let timer = delayed_acknowledgement.take();
+        self.agenda.cancel(timer);
         self.transmit(ends, peer_host, Payload::Segment(segment));
     }
 
-    /// Sends what is new and fits into the window.
-    fn send_more(&mut self, id: SocketId) {
+    /// Acknowledges bytes that have arrived in order: at once, or else with the answer that the program is likely to send
+    /// (RFC 1122, 4.2.3.2).
+    fn acknowledge_soon(&mut self, id: SocketId) {
+        let due = self.now + ACKNOWLEDGEMENT_DELAY;
+        let connection = self.connection(id);
+
+        let Input { next, acknowledged, is_answered, .. } = connection.input;
+        if !is_answered || next - acknowledged > connection.packet_bytes() {
+            self.emit(id, SegmentKind::Acknowledgement);
+        } else if connection.delayed_acknowledgement.is_none() {
+            let timer = self.agenda.add(due, Event::DelayedAcknowledgement(id));
+            self.connection(id).delayed_acknowledgement = Some(timer);
+        }
+    }
+
+    /// Sends an acknowledgement that waits, and lets no further ones wait until the program answers soon again.
+    pub(super) fn acknowledge_now(&mut self, id: SocketId) {
+        let Role::Connection(connection) = &mut self.socket_mut(id).role else { return };
+        connection.input.is_answered = false;
+
+        if connection.delayed_acknowledgement.is_some() {
+            self.emit(id, SegmentKind::Acknowledgement);
+        }
+    }
+
+    /// Sends what is new and fits into the windows, if the socket is a connection.
+    pub(super) fn send_more(&mut self, id: SocketId) {
+        let now = self.now;
+        let socket = self.socket(id);
+        if !matches!(socket.role, Role::Connection(_)) {
+            return;
+        }
+        let has_nagle = socket.options.has_nagle();
+
         loop {
-            let Connection { state, output, .. } = self.connection(id);
+            let packet = self.connection(id).packet_bytes();
+            let Connection { state, output, input, congestion, round_trip, .. } = self.connection(id);
             if *state != State::Open || output.retries > 0 {
                 break;
             }
-            let Some(segment) = output.segment_at(output.sent) else { break };
+
+            // Nagle's algorithm (RFC 896), in the form of Minshall that Linux has.
+            let unsent = output.written().saturating_sub(output.sent);
+            if output.end.is_none()
+                && (unsent == 0 || has_nagle && unsent < packet && output.small_end > output.acknowledged)
+            {
+                break;
+            }
+
+            congestion.before_sending(now, round_trip.timeout());
+            let Some(segment) = output.segment_at(output.sent, *congestion) else { break };
 
             output.sent = segment.end();
+            if has_nagle && output.sent == output.written() && unsent % packet != 0 {
+                output.small_end = output.sent;
+            }
+
+            input.is_answered |= input.last_arrival.is_some_and(|arrival| now - arrival < ACKNOWLEDGEMENT_DELAY);
             self.emit(id, segment);
         }
         self.await_acknowledgement(id);
@@ -282,7 +377,9 @@ impl Network {
         connection.output.bytes = VecDeque::new();
 
         let ends = connection.ends;
-        let timers = [connection.retransmission.take(), connection.keep_alive.take()];
+        let claim = connection.claim;
+        let timers =
+            [connection.retransmission.take(), connection.delayed_acknowledgement.take(), connection.keep_alive.take()];
         let is_unowned = connection.is_orphan || matches!(before, State::Accepting(_));
 
         for timer in timers {
@@ -290,6 +387,7 @@ impl Network {
         }
         if before != State::Closed {
             self.connections.remove(&ends);
+            self.claims.remove(ends.port(), claim);
         }
 
         if is_unowned {
@@ -327,6 +425,7 @@ impl Network {
         for id in self.connections_where(|_, connection| connection.ends.host == host) {
             self.end_connection(id, None);
         }
+        self.claims.forget(host);
     }
 
     fn connections_where(&self, is_meant: impl Fn(SocketId, &Connection) -> bool) -> Vec<SocketId> {

@@ -8,10 +8,8 @@ use super::{Connection, SegmentKind, State};
 use crate::net::options::KeepAlive;
 use crate::net::{Event, Network, Role, SocketId};
 
-/// The first timeout of a handshake, and that of data (`TCP_TIMEOUT_INIT`, `TCP_RTO_MIN`). Each further one is twice as
-/// long, up to `TCP_RTO_MAX`.
+/// The first timeout of a handshake (`TCP_TIMEOUT_INIT`). Each further timeout is twice as long, up to `TCP_RTO_MAX`.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-const DATA_TIMEOUT: Duration = Duration::from_millis(200);
 const MAX_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The repetitions after which a connection is given up (`tcp_synack_retries`, `tcp_retries2`, and what
@@ -28,12 +26,12 @@ impl Network {
     pub(super) fn await_acknowledgement(&mut self, id: SocketId) {
         let now = self.now;
         let user_timeout = self.socket(id).options.user_timeout();
-        let Connection { state, output, retransmission, .. } = self.connection(id);
+        let Connection { state, output, round_trip, retransmission, .. } = self.connection(id);
 
         let first = match state {
             _ if retransmission.is_some() => return,
             State::Connecting | State::Accepting(_) => HANDSHAKE_TIMEOUT,
-            State::Open if !output.is_delivered() => DATA_TIMEOUT,
+            State::Open if !output.is_delivered() => round_trip.timeout(),
             State::Open | State::Closed => return,
         };
 
@@ -51,14 +49,15 @@ impl Network {
         let options = &self.socket(id).options;
         let (user_timeout, syn_retries) = (options.user_timeout(), options.syn_retries());
 
-        let Connection { state, output, retransmission, is_orphan, last_heard, .. } = self.connection(id);
+        let Connection { state, output, congestion, retransmission, is_orphan, last_heard, .. } = self.connection(id);
         *retransmission = None;
 
         let (segment, most) = match state {
             State::Connecting => (SegmentKind::Syn, syn_retries),
             State::Accepting(_) => (SegmentKind::SynAck, SYN_ACK_RETRIES),
             State::Open | State::Closed => {
-                let segment = output.segment_at(output.acknowledged).unwrap_or(SegmentKind::Probe);
+                congestion.note_timeout();
+                let segment = output.segment_at(output.acknowledged, *congestion).unwrap_or(SegmentKind::Probe);
                 (segment, if *is_orphan { ORPHAN_RETRIES } else { DATA_RETRIES })
             }
         };

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use grudge_reports::Results;
 use grudge_reports::explanation::{Explanation, Tries};
 use grudge_testbed::console::exit::Exit;
-use grudge_testbed::console::names::{counted, quoted};
+use grudge_testbed::console::names::{capitalized, counted, quoted};
 use grudge_testbed::console::program;
 use grudge_testbed::store::{self, RunFolder, SEARCH_RESULTS};
 use jiff::Timestamp;
@@ -239,8 +239,7 @@ impl DefectRecord {
 
     /// Returns the lines about its small test.
     fn outline(&self) -> Vec<String> {
-        let Some(small) = &self.small else { return Vec::new() };
-        small.outline.iter().cloned().chain(small.real_tries.map(summary::confirmation)).collect()
+        self.small.as_ref().map(|small| small.outline.clone()).unwrap_or_default()
     }
 
     /// Returns the sentences about what had to happen for it.
@@ -258,6 +257,17 @@ impl SymptomRecord {
 impl ShownDefect<'_> {
     fn headline(&self) -> String {
         let reason = || self.record.symptom().map(|symptom| symptom.reason.clone()).unwrap_or_default();
-        self.results.as_ref().map_or_else(reason, Results::headline)
+        let what = self.results.as_ref().map_or_else(reason, Results::headline);
+
+        // A reader of a simulated failure wants to know first whether the simulation is to blame.
+        match self.record.small.as_ref().and_then(|small| small.real_tries) {
+            Some(tries) => format!("{what} {}.", capitalized(&summary::confirmation(tries))),
+            None if self.is_of_simulated_programs() => format!("{what} It was not tried on real processes."),
+            None => what,
+        }
+    }
+
+    fn is_of_simulated_programs(&self) -> bool {
+        self.results.as_ref().is_some_and(|results| results.environment.world.is_some())
     }
 }

@@ -50,10 +50,10 @@ impl Caveat {
         Caveat { option: Some(option), ..self }
     }
 
-    /// Creates the one for a simulation that has refused a call. A wrong answer stays a violation after that, since a
+    /// Creates the one for a simulation that has refused or ignored calls. A wrong answer stays a violation after that, since a
     /// failed call is no reason for one.
-    pub fn refused_call(refusal: &str) -> Caveat {
-        let sentence = format!("{refusal}, so the program has not worked as on Linux; try `grudge replay --real`");
+    pub fn refused_call(limitations: &str) -> Caveat {
+        let sentence = format!("{limitations}; `grudge replay --real` tells whether the failure depends on that");
         Caveat::warning("refused call", sentence)
     }
 

@@ -4,6 +4,7 @@
 
 mod inspection;
 mod run_directory;
+mod sys_directory;
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -19,7 +20,8 @@ use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::store;
 use grudge_testbed::store::functions::{self, FunctionRow};
-use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World};
+use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World, name_limitations};
+use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::stat::{Mode, umask};
 
 use super::order::{Order, Report};
@@ -66,8 +68,18 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
             .transpose()?,
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
         records_functions: order.records_functions,
+        processors: order.processors,
         ..Settings::new(order.seed, order.nodes, folder.into())
     };
+
+    if !sandbox::is_bare() {
+        sys_directory::replace(&settings).context("cannot mount the simulation's own /sys")?;
+
+        // A folder below `/run` is hidden already.
+        if let Some(hidden) = order.hidden.as_deref().filter(|folder| folder.exists()) {
+            run_directory::cover(hidden).with_context(|| format!("cannot hide {}", hidden.display()))?;
+        }
+    }
 
     let program = std::env::current_exe().context("cannot find grudge's own program file")?;
     let mut guest = Command::new(&program);
@@ -113,8 +125,11 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
         Err(Halt::Spinning { .. }) => Some(EarlyEnd::Spin),
         Err(_) => Some(EarlyEnd::Limit),
     };
+
+    let last_exit = record.last_exit;
+    let limitations = name_limitations(&record.limitations);
     let record = WorldRecord { early_end, ..summary(&record) };
-    let report = Report { record, halt, divergence, tool_has_succeeded };
+    let report = Report { record, halt, last_exit, limitations, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
 }
@@ -155,7 +170,10 @@ fn failure_of_guest(code: Option<i32>, errors: &str, record: &Record) -> Failure
         _ if interrupt::requested() => anyhow!(message).into(),
         _ => match &record.refusal {
             Some(refusal) => anyhow!("{message}\n{refusal}; `grudge test` runs it on real processes").into(),
-            None => anyhow!("{message}\n{DIFFERENCES}").into(),
+            None => {
+                let limitations = name_limitations(&record.limitations).map(|it| format!(" Besides, {it}."));
+                anyhow!("{message}\n{DIFFERENCES}{}", limitations.unwrap_or_default()).into()
+            }
         },
     }
 }
@@ -172,6 +190,7 @@ fn summary(record: &Record) -> WorldRecord {
         processor: processor(),
         processors: record.processors,
         traps_cpuid: record.traps_cpuid,
+        limitations: record.limitations.iter().map(ToString::to_string).collect(),
         refusal: record.refusal.as_ref().map(ToString::to_string),
         slowdown: record.slowdown_sentence(),
         ..WorldRecord::default()
@@ -194,6 +213,8 @@ fn inputs(record: &Record, program: &Path) -> String {
         format!("the kernel\t{}\nthe processor\t{}\n", Environment::here().kernel.unwrap_or_default(), processor());
     let _ = writeln!(text, "the user\t{}", if sandbox::has_all_users() { "root" } else { "not root" });
 
+    let open_files = getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(_, most)| most);
+    let _ = writeln!(text, "the limit of open files\t{open_files}");
     let _ = writeln!(text, "the working folder\t{}", std::env::current_dir().unwrap_or_default().display());
 
     // The value of a variable may be a secret, so only its length is kept. That is what moves the stack.

@@ -18,9 +18,7 @@ pub(super) fn replace(folder: &Path) -> anyhow::Result<()> {
     let folder = File::open(folder)?;
     let of_machine = folders_of_machine();
 
-    let nothing = None::<&str>;
-    mount(Some("tmpfs"), RUN, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))?;
-
+    cover(Path::new(RUN))?;
     fs::create_dir(FOLDER_INSIDE)?;
     fs::create_dir(LOCKS)?;
     fs::set_permissions(LOCKS, fs::Permissions::from_mode(0o1777))?;
@@ -34,8 +32,14 @@ pub(super) fn replace(folder: &Path) -> anyhow::Result<()> {
         let _ = chown(&path, Some(metadata.uid()), Some(metadata.gid()));
     }
 
+    let nothing = None::<&str>;
     let source = format!("/proc/self/fd/{}", folder.as_raw_fd());
     Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
+}
+
+/// Mounts an empty folder in memory above another.
+pub(super) fn cover(folder: &Path) -> nix::Result<()> {
+    mount(Some("tmpfs"), folder, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some("mode=755"))
 }
 
 /// Returns the folders directly in `/run`, by name.

@@ -32,7 +32,7 @@ impl Platform for World {
     }
 
     fn environment(&self) -> &'static [(&'static str, &'static str)] {
-        &[simulation::WITHOUT_RDRAND]
+        &[simulation::WITHOUT_RDRAND, simulation::WITHOUT_LEAK_CHECK]
     }
 
     fn has_outsiders(&self) -> bool {

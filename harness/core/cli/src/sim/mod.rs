@@ -1,5 +1,7 @@
 //! `grudge sim`: runs a test in simulation, with one seed or many.
 
+mod command;
+
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::ops::{ControlFlow, Range};
@@ -8,7 +10,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use clap::Args;
+use clap::builder::ArgPredicate;
+use clap::{Arg, Args};
 use grudge_campaign::series::{FailureGroup, SeedError, SeedResult, Series, SeriesResults};
 use grudge_checkers::verdict::Verdict;
 use grudge_lab::{Folders, Lab};
@@ -25,7 +28,7 @@ use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use jiff::Timestamp;
 
-use super::spec_args::SpecArgs;
+use super::spec_args::{self, SpecArgs};
 use super::{heading, shrink};
 
 /// Maximum length of a reason in characters; the run folder has all of it.
@@ -36,12 +39,16 @@ Examples:
   grudge sim my-system.toml --seed 7
   grudge sim etcd@3.5.1 --seeds 0..200 --faults all
   grudge sim raft --bug raft-stale-read --seeds 0..100 --shrink
+  grudge sim --seeds 0..100 -- python3 -m pytest
 
 Any system runs unmodified, one thread at a time, with simulated clocks, network and disks. The built-in replicas, and \
-those that you add in Rust, run as state machines instead, which is much faster and uses no sockets, files or threads.";
+those that you add in Rust, run as state machines instead, which is much faster and uses no sockets, files or threads.
+
+A command after `--` runs alone in such a world, with its own output and exit code. Its changes to files are thrown away, \
+and it is killed after --time [default: 1h], with exit code 124. With --seeds, the first seed with which it fails is shown.";
 
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_arg("system", unless_command))]
 pub(super) struct SimArgs {
     #[command(flatten)]
     spec: SpecArgs,
@@ -70,9 +77,38 @@ pub(super) struct SimArgs {
     /// Write the path of the run's folder to this file, for the command that has started this one
     #[arg(long, value_name = "FILE", hide = true, conflicts_with = "seeds")]
     name_folder_in: Option<PathBuf>,
+    /// Run this command, such as a test suite, instead of a system
+    #[arg(last = true, index = 2, value_name = "COMMAND")]
+    command: Vec<String>,
 }
 
-pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
+/// Makes the system optional where there is a command.
+fn unless_command(system: Arg) -> Arg {
+    system.index(1).required(false).required_unless_present("command").default_value_if(
+        "command",
+        ArgPredicate::IsPresent,
+        NO_SYSTEM,
+    )
+}
+
+/// Stands for the system where there is a command.
+const NO_SYSTEM: &str = "-";
+
+pub(super) fn run(mut args: SimArgs) -> Result<Exit, Failure> {
+    match &args.command[..] {
+        [] => {}
+        _ if args.spec.system != NO_SYSTEM => {
+            return Err(Failure::BadArguments(
+                "name either a system, or a command after `--`, but not both".to_owned(),
+            ));
+        }
+
+        // `--` may also only end the options.
+        [word] if spec_args::names_test(word) => args.spec.system.clone_from(word),
+        _ => return command::run(&args),
+    }
+
+    let args = &args;
     let backend = args.spec.simulation(args.programs)?;
     let spec = args.spec.resolve(backend, None)?;
 
@@ -288,8 +324,8 @@ fn failure_message(result: &SeedResult, judgements: &[CheckRecord]) -> String {
 /// Builds the command line that runs one seed of this sweep.
 fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> String {
     let mut words = vec![program::name().to_owned()];
-    let mut args = args.into_iter().skip(1);
-    while let Some(word) = args.next() {
+    let mut args = args.into_iter().skip(1).peekable();
+    while let Some(word) = args.next_if(|word| word != "--") {
         let name = word.split('=').next().unwrap_or_default();
         let is_switch = matches!(name, "--shrink" | "--until-failure");
 
@@ -301,7 +337,9 @@ fn reproduce_command(seed: u64, args: impl IntoIterator<Item = String>) -> Strin
         }
     }
 
-    format!("{} --seed {seed}", words.join(" "))
+    words.push(format!("--seed {seed}"));
+    words.extend(args.map(|word| quoted(&word)));
+    words.join(" ")
 }
 
 fn summary(spec: &TestSpec, results: &SeriesResults, wall: Duration) -> String {
@@ -348,6 +386,7 @@ mod tests {
         let table = [
             ("grudge sim raft --seeds 0..10 --bug raft-stale-read", "grudge sim raft --bug raft-stale-read --seed 4"),
             ("/x/grudge sim zab --jobs=2 --shrink --seeds=0..10 --rate max", "grudge sim zab --rate max --seed 4"),
+            ("grudge sim --seeds 0..9 -- make --jobs 2", "grudge sim --seed 4 -- make --jobs 2"),
         ];
 
         for (swept, repeated) in table {

@@ -1,0 +1,82 @@
+//! The harness of a world that runs one command: it starts that as a node, and waits for its end.
+
+use std::fs::{self, File};
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::Context;
+use grudge_linux::container::{self, Launch, Scratch, StartError, Started};
+use grudge_linux::net::address;
+use grudge_linux::simulation::{self, Handicaps, Request};
+use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::stop::Stop;
+
+use super::{CommandRequest, ENDING, Ending, REQUEST, STDERR, STDOUT, read_json, write_json};
+use crate::session;
+
+const NODE: &str = "n1";
+
+/// Runs the command of a folder as the first program of a world, and writes its ending there.
+pub fn run_in_world(folder: &Path) -> Result<(), Failure> {
+    simulation::enter();
+    let request: CommandRequest = read_json(&folder.join(REQUEST))?;
+
+    session::on_runtime(tokio::runtime::Builder::new_current_thread(), |stop| async move {
+        let scratch = Scratch::new(folder.join("private")).context("cannot mount a folder in memory")?;
+        simulation::tell(&Request::Begin).context("cannot begin the run")?;
+
+        let ending = wait(start(&request, folder, &scratch)?, &request, stop).await?;
+        simulation::ask::<Handicaps>(&Request::Finish).context("cannot end the run")?;
+        Ok(write_json(&folder.join(ENDING), &ending)?)
+    })
+}
+
+fn start(request: &CommandRequest, folder: &Path, scratch: &Scratch) -> Result<Started, Failure> {
+    let prepare = || {
+        let home = folder.join("nodes").join(NODE);
+        fs::create_dir_all(&home)?;
+
+        let mut machine = scratch.machine(NODE, &home)?;
+        machine.set_names(NODE.to_owned(), &[(NODE.to_owned(), address(0).into())])?;
+
+        let mut command = container::command(&Launch {
+            commands: vec![request.words.clone()],
+            machine: Some(machine),
+            working_folder: Some(request.working_folder.clone()),
+            simulated_node: Some(0),
+            ..Launch::default()
+        })?;
+
+        let output = |name| File::options().append(true).open(folder.join(name));
+        command.current_dir(home).stdin(Stdio::null()).stdout(output(STDOUT)?).stderr(output(STDERR)?);
+        Ok(command)
+    };
+
+    match prepare().map_err(StartError::Container).and_then(|command| container::start(command, None)) {
+        Ok(started) => Ok(started),
+        Err(StartError::Program(program, error)) => {
+            Err(Failure::BadArguments(format!("cannot start `{}`: {error}", program.display())))
+        }
+        Err(StartError::Container(error)) => {
+            Err(anyhow::Error::from(error).context("cannot make its container").into())
+        }
+    }
+}
+
+/// Waits for the end of the command. Its container is killed if that does not come.
+async fn wait(started: Started, request: &CommandRequest, mut stop: Stop) -> anyhow::Result<Ending> {
+    let container = started.container;
+    let mut ended = std::pin::pin!(started.ended());
+
+    let ending = tokio::select! {
+        biased;
+        ended = &mut ended => return Ok(Ending::Status(ended.context("cannot wait for the command")?.0.into_raw())),
+        () = tokio::time::sleep(request.time_limit) => Ending::OutOfTime,
+        () = stop.wait() => Ending::Interrupted,
+    };
+
+    container.abort();
+    ended.await.context("cannot wait for the command")?;
+    Ok(ending)
+}

@@ -1,0 +1,57 @@
+//! Shows the output of a simulated command. That goes to files, since a pipe to a reader outside the world would make the
+//! command wait at moments that do not repeat.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use super::{STDERR, STDOUT};
+
+/// The interval between two looks at the files.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+/// A file whose new bytes are copied.
+struct Followed {
+    path: PathBuf,
+    /// Absent until it exists.
+    file: Option<File>,
+}
+
+impl Followed {
+    /// Ignores errors: a reader who has left does not end the run.
+    fn copy_to(&mut self, mut stream: impl Write) {
+        self.file = self.file.take().or_else(|| File::open(&self.path).ok());
+
+        if let Some(file) = &mut self.file {
+            let _ = io::copy(file, &mut stream).and_then(|_| stream.flush());
+        }
+    }
+}
+
+/// Does some work, and copies all that is in the files of a run by its end to the standard streams of this process.
+pub(super) fn follow<T>(folder: &Path, work: impl FnOnce() -> T) -> T {
+    let [mut out, mut errors] = [STDOUT, STDERR].map(|name| Followed { path: folder.join(name), file: None });
+    let mut copy = || {
+        out.copy_to(io::stdout());
+        errors.copy_to(io::stderr());
+    };
+
+    let result = thread::scope(|scope| {
+        let (_working, ended) = mpsc::channel::<()>();
+        let copy = &mut copy;
+
+        // Without a thread, the output comes at the end.
+        let _ = thread::Builder::new().spawn_scoped(scope, move || {
+            while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                copy();
+            }
+        });
+        work()
+    });
+
+    copy();
+    result
+}

@@ -1,0 +1,144 @@
+//! The files in `/proc/PID` (proc_pid(5)).
+
+use std::fmt::Write;
+use std::fs::File;
+
+use super::sys::{list_of, mask_of};
+use super::{content, network};
+use crate::abi::bytes_of;
+use crate::calls::Call;
+use crate::process::{Process, Thread};
+use crate::world::World;
+
+/// The memory that every process claims to use, in pages.
+const RESIDENT_PAGES: u64 = 4_096;
+
+/// The files and folders of a process that the kernel fills as it should.
+const STEADY: [&str; 14] = [
+    "attr",
+    "maps",
+    "cmdline",
+    "environ",
+    "comm",
+    "limits",
+    "mem",
+    "children",
+    "uid_map",
+    "gid_map",
+    "setgroups",
+    "oom_score_adj",
+    "coredump_filter",
+    "loginuid",
+];
+
+const MOUNTS: &str = "/dev/root / ext4 rw 0 0\nproc /proc proc rw 0 0\nsysfs /sys sysfs ro 0 0\n";
+const MOUNT_INFO: &str =
+    "1 1 0:1 / / rw - ext4 /dev/root rw\n2 1 0:2 / /proc rw - proc proc rw\n3 1 0:3 / /sys ro - sysfs sysfs ro\n";
+
+/// The counters of proc_pid_io(5).
+const TRANSFERS: [&str; 7] = ["rchar", "wchar", "syscr", "syscw", "read_bytes", "write_bytes", "cancelled_write_bytes"];
+
+/// Returns a file of the thread or process with this id, unless the real one will do.
+pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&str], real: &File) -> Option<Vec<u8>> {
+    let found = world.processes.find_thread(call.process, id);
+    let thread = found.map(|thread| world.processes.thread(thread));
+    let owner = thread.map(|thread| (world.processes.process(thread.process()), thread));
+
+    let text = match name {
+        ["stat"] => stat(&content(real), owner)?,
+        ["status"] => status(&content(real), owner, world.machines.processors(call.machine)),
+        ["schedstat"] => format!("{} 0 0\n", thread.map_or(0, |thread| thread.cpu_time().as_nanos())),
+
+        // The harness builds containers from what it reads there.
+        _ if call.is_of_harness => return None,
+        ["net", name] => network::file(world, call, name),
+        [name, ..] if STEADY.contains(name) => return None,
+        ["auxv"] => return Some(bytes_of(&owner?.0.image().auxiliary).to_vec()),
+        ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
+        ["cgroup"] => "0::/\n".to_owned(),
+        ["mounts"] => MOUNTS.to_owned(),
+        ["mountinfo"] => MOUNT_INFO.to_owned(),
+        ["io"] => TRANSFERS.map(|name| format!("{name}: 0\n")).concat(),
+        ["fdinfo", _] => descriptor_info(&content(real)),
+        ["smaps"] => usage_of_mappings(&thread?.tracee().proc_file("maps").ok()?),
+        ["smaps_rollup"] => format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_PAGES)),
+        ["oom_score" | "oom_adj" | "wchan"] => "0\n".to_owned(),
+        ["cpuset"] => "/\n".to_owned(),
+        _ => String::new(),
+    };
+    Some(text.into_bytes())
+}
+
+/// Returns the state of a thread. To the kernel, all are stopped by their tracer.
+fn state(real: &str, owner: Option<(&Process, &Thread)>) -> &'static str {
+    match owner {
+        Some((process, _)) if process.is_stopped() => "T (stopped)",
+        None if real.starts_with(['Z', 'X']) => "Z (zombie)",
+        _ => "S (sleeping)",
+    }
+}
+
+/// Rewrites proc_pid_stat(5), which numbers its fields from 1.
+fn stat(real: &str, owner: Option<(&Process, &Thread)>) -> Option<String> {
+    const FIRST: usize = 3;
+    const STEADY_FIELDS: [usize; 12] = [4, 5, 6, 18, 19, 20, 26, 27, 28, 38, 48, 49];
+
+    let (name, rest) = real.trim_end().rsplit_once(") ")?;
+    let mut text = format!("{name})");
+
+    for (field, number) in rest.split(' ').zip(FIRST..) {
+        let _ = match (number, owner) {
+            (FIRST, _) => write!(text, " {}", &state(field, owner)[..1]),
+            (14, Some((process, _))) => write!(text, " {}", process.cpu_time().as_millis() / 10),
+            (22, Some((process, _))) => write!(text, " {}", process.started().as_millis() / 10),
+            (23, _) => write!(text, " {}", 4 * RESIDENT_PAGES * 4_096),
+            (24, _) => write!(text, " {RESIDENT_PAGES}"),
+            _ if STEADY_FIELDS.contains(&number) => write!(text, " {field}"),
+            _ => write!(text, " 0"),
+        };
+    }
+    Some(text + "\n")
+}
+
+/// Rewrites proc_pid_status(5).
+fn status(real: &str, owner: Option<(&Process, &Thread)>, processors: u32) -> String {
+    let mut text = String::new();
+    for (name, value) in real.lines().filter_map(|line| line.split_once(':')) {
+        let _ = match name {
+            "State" => writeln!(text, "State:\t{}", state(value.trim(), owner)),
+            "Cpus_allowed" => writeln!(text, "{name}:\t{}", mask_of(0..processors)),
+            "Cpus_allowed_list" => writeln!(text, "{name}:\t{}", list_of(0..processors)),
+            "SigQ" => writeln!(text, "{name}:\t0/65536"),
+            "TracerPid" => writeln!(text, "{name}:\t0"),
+            "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => writeln!(text, "{name}:\t0"),
+            "VmSwap" | "VmLck" | "VmPin" => writeln!(text, "{name}:\t       0 kB"),
+            _ if value.ends_with(" kB") => writeln!(text, "{name}:\t{:8} kB", 4 * RESIDENT_PAGES),
+            _ => writeln!(text, "{name}:{value}"),
+        };
+    }
+    text
+}
+
+/// Rewrites proc_pid_fdinfo(5), of which only the position and the flags repeat.
+fn descriptor_info(real: &str) -> String {
+    let steady = real.lines().filter(|line| line.starts_with("pos:") || line.starts_with("flags:"));
+    steady.flat_map(|line| [line, "\n"]).chain(["mnt_id:\t1\n"]).collect()
+}
+
+/// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many pages resident.
+fn usage(pages: u64) -> String {
+    let used = ["Rss", "Pss", "Private_Dirty", "Referenced", "Anonymous"].map(|name| (name, 4 * pages));
+    let unused =
+        ["Shared_Clean", "Shared_Dirty", "Private_Clean", "AnonHugePages", "Swap", "Locked"].map(|name| (name, 0));
+    used.into_iter().chain(unused).map(|(name, size)| format!("{name}: {size:>12} kB\n")).collect()
+}
+
+/// Makes proc_pid_smaps(5) of the lines of proc_pid_maps(5).
+fn usage_of_mappings(maps: &str) -> String {
+    let describe = |line: &str| {
+        let (start, end) = line.split(' ').next()?.split_once('-')?;
+        let bytes = u64::from_str_radix(end, 16).ok()? - u64::from_str_radix(start, 16).ok()?;
+        Some(format!("{line}\nSize: {:>12} kB\n{}", bytes >> 10, usage(1)))
+    };
+    maps.lines().filter_map(describe).collect()
+}

@@ -1,0 +1,68 @@
+//! The option `TCP_INFO` (tcp(7)).
+
+use std::time::Duration;
+
+use super::pacing::ACKNOWLEDGEMENT_DELAY;
+use super::{Connection, State};
+use crate::abi::TcpInfo;
+use crate::net::Role;
+
+/// The states of net/tcp_states.h.
+const ESTABLISHED: u8 = 1;
+const SYN_SENT: u8 = 2;
+const SYN_RECEIVED: u8 = 3;
+const FIN_WAIT: u8 = 5;
+const CLOSED: u8 = 7;
+const CLOSE_WAIT: u8 = 8;
+const LISTEN: u8 = 10;
+
+impl Role {
+    pub(in crate::net) fn tcp_info(&self) -> TcpInfo {
+        match self {
+            Role::Connection(connection) => connection.info(),
+            Role::Listener(listener) => TcpInfo {
+                state: LISTEN,
+                unacknowledged: listener.queue.len() as u32,
+                selectively_acknowledged: listener.backlog as u32,
+                ..TcpInfo::default()
+            },
+            Role::Idle | Role::Mailbox(_) => TcpInfo { state: CLOSED, ..TcpInfo::default() },
+        }
+    }
+}
+
+impl Connection {
+    fn info(&self) -> TcpInfo {
+        let state = match self.state {
+            State::Open if self.input.has_ended() => CLOSE_WAIT,
+            State::Open if self.output.end.is_some() => FIN_WAIT,
+            State::Open => ESTABLISHED,
+            State::Connecting => SYN_SENT,
+            State::Accepting(_) => SYN_RECEIVED,
+            State::Closed => CLOSED,
+        };
+
+        // No time is zero, although packets take none within a host.
+        let microseconds = |time: Duration| (time.as_micros() as u32).max(1);
+        let packet = self.packet_bytes();
+
+        TcpInfo {
+            state,
+            retransmissions: self.output.retries as u8,
+            timeout: microseconds(self.round_trip.timeout()),
+            delay_of_acknowledgements: microseconds(ACKNOWLEDGEMENT_DELAY),
+            sent_segment_bytes: packet as u32,
+            received_segment_bytes: packet as u32,
+            advertised_segment_bytes: packet as u32,
+            unacknowledged: (self.output.sent - self.output.acknowledged).div_ceil(packet) as u32,
+            path_mtu: if self.ends.host == self.peer_host { 65_535 } else { 1_500 },
+            round_trip: microseconds(self.round_trip.smoothed),
+            round_trip_variation: microseconds(self.round_trip.variation),
+            slow_start_threshold: i32::MAX as u32,
+            congestion_window: (self.congestion.bytes / packet) as u32,
+            acknowledged_bytes: self.output.acknowledged,
+            received_bytes: self.input.next,
+            ..TcpInfo::default()
+        }
+    }
+}
