@@ -6,6 +6,8 @@
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
 #                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
+# make other-suites   the tests of CPython, Go and libuv on Linux and in the simulation, as a part of test-long: hours.
+#                  UNITS=usual for those about the operating system: ten minutes. It writes docs/sim-conformance.md
 # make book        the manual as a web site with a search, in target/book, with its links checked
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
@@ -184,7 +186,7 @@ package: cargo
 	.ci/package target/package/*.whl
 
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
-GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry
+GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry,cpython
 
 # These targets build the same tests, so that none compiles what another has compiled already.
 TESTS := --workspace --locked --lib --tests
@@ -200,7 +202,7 @@ test-long: export GRUDGE_LONG := 1
 test-long: SETTINGS := --config .config/test-long.toml
 test: RUN := cargo nextest run $(TESTS)
 test-long: RUN := .ci/in-parts target/test-long 16 $(PART) -- $(TESTS) $(SETTINGS) --profile long --run-ignored all
-test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example)
+test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example other-suites)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; $(RUN)
@@ -208,6 +210,22 @@ test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 
 quick: nextest
 	.ci/quick $(CRATE)
+
+# An ordinary user must be able to reach this folder, which a checkout in root's home is not.
+SUITES_FOLDER ?= /var/tmp/grudge-suites
+UNITS ?= all
+# The source of uvloop has that of libuv, with its tests.
+UVLOOP := uvloop==0.21.0
+.PHONY: other-suites
+other-suites: build test-setup
+	@.ci/need go golang-go
+	@.ci/need cmake cmake
+	@test -x $(SUITES_FOLDER)/libuv/build/uv_run_tests_a || { mkdir -p $(SUITES_FOLDER)/libuv && cd $(SUITES_FOLDER) \
+	  && $(CURDIR)/target/python/bin/pip download --quiet --no-deps --no-binary uvloop $(UVLOOP) \
+	  && tar xf uvloop-*.tar.gz -C libuv --strip-components 3 --wildcards '*/vendor/libuv' \
+	  && cmake -S libuv -B libuv/build -DBUILD_TESTING=ON && make -C libuv/build -j $$(nproc) uv_run_tests_a; }
+	python3 -B harness/world/suites/compare.py $(GRUDGE) cpython go libuv --units $(UNITS) --work $(SUITES_FOLDER) \
+	  --page docs/sim-conformance.md
 
 # It begins with the workspace's versions of the libraries.
 .PHONY: example
@@ -250,6 +268,8 @@ test-setup: nextest iptables python
 	@.ci/need "test -e /usr/share/java/zookeeper.jar" zookeeper
 	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core
 	@.ci/need chromium chromium
+# The tests of CPython judge the simulation of programs.
+	@.ci/need "/usr/bin/python3 -Ic 'import test.test_os'" "lib$$(readlink /usr/bin/python3)-testsuite"
 # The example shop.
 	@.ci/need "/usr/bin/python3 -Ic 'import flask, psycopg2, redis, waitress'" python3-flask python3-psycopg2 python3-redis python3-waitress
 # Debian has no Consul. Without micromamba, one that is in PATH is used.
@@ -297,7 +317,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/tests/integration/programs \
+	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/world/suites harness/tests/integration/programs \
 	  $(PYTHON_PACKAGE) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 

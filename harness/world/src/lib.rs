@@ -36,14 +36,19 @@
 //! | [`net`] | sockets, packets and links |
 //! | [`descriptor`] | the known descriptors of each process, and the changes of pipes and Unix sockets |
 //! | [`storage`] | the numbers and times of files, and the disks |
-//! | [`record`], [`coverage`] | the digest, the trace, and the functions that were entered |
+//! | [`kernel_files`] | nothing; it makes up the files of `/proc` and `/sys` |
+//! | [`record`], [`limitations`] | the digest, the trace, and the calls that were refused or ignored |
+//! | [`coverage`] | the functions that were entered |
 //!
 //! # Rarer differences from Linux
 //!
 //! The manual's page on simulated programs has those that programs meet most. These do not end a run either:
 //!
-//! - `RWF_NOWAIT` fails with `EOPNOTSUPP`.
-//! - `/proc/net` has only the tables of TCP and UDP sockets, which `netstat`, `ss` and `lsof` read.
+//! - `/proc/net` lists the sockets of TCP and UDP, which `netstat`, `ss` and `lsof` read, but no Unix sockets. A file in
+//!   `/proc` that the world does not know is empty.
+//! - Each datagram arrives with 64 hops left, and without a class of traffic. `recvmmsg` ignores its time limit, and it and
+//!   `sendmmsg` move one message on a connection.
+//! - An option of a socket that Linux lacks is accepted if its number is below 128.
 //! - With `SO_PASSCRED`, `MSG_WAITALL` does not stop where the sender changes.
 //! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
 //!   that the thread has raised while blocking it.
@@ -53,12 +58,13 @@
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in
 //!   a test with disk faults.
-//! - A folder has one link, and all files seem to lie on one device.
+//! - A folder has one link. The numbers of devices are not those of `/proc/self/mountinfo`.
+//! - `F_GETSIG` shows a signal on a file that was opened with `O_SYNC` or `O_DIRECT`.
 //! - In a test with faults of disks, removing or replacing a file in the node's folder needs no permission, and inotify
 //!   reports it as a move.
 //!
-//! These end a run, since the kernel waits where the world does not see it: a `connect` or `sendto` to a Unix socket
-//! whose queue is full, and a `recvmsg` with `MSG_WAITALL` that waits on a Unix socket for credentials or descriptors.
+//! These end a run, since the kernel waits where the world does not see it: on a Unix socket, a `recvmmsg` that waits for its
+//! second message, and a `recvmsg` with `MSG_WAITALL` that waits for credentials or descriptors.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod abi;

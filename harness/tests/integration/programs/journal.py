@@ -29,9 +29,14 @@ def record(item):
     return json.dumps(item).ljust(BLOCK).encode()
 
 
+def write(file, content):
+    if file.write(content) < len(content):
+        raise OSError("the disk is full")
+
+
 def compact(new):
     with new.open("wb", buffering=0) as file:
-        file.write(b"".join(map(record, values.items())))
+        write(file, b"".join(map(record, values.items())))
         os.fsync(file.fileno())
     new.rename(path)
     os.fsync(os.open(path.parent, os.O_RDONLY))
@@ -49,7 +54,7 @@ class Handler(BaseHTTPRequestHandler):
     def do_PUT(self):
         values[self.path] = self.rfile.read(int(self.headers["Content-Length"])).decode()
         try:
-            journal.write(record((self.path, values[self.path])))
+            write(journal, record((self.path, values[self.path])))
         except OSError:
             os._exit(1)
 

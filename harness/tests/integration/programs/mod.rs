@@ -1,7 +1,10 @@
 //! Unmodified programs in simulation, most of them the server in `server.py`.
 #![cfg(target_arch = "x86_64")]
 
+mod command;
+mod files;
 mod search;
+mod suites;
 
 use std::fs;
 use std::path::PathBuf;
@@ -143,13 +146,22 @@ fn a_step_can_wait_for_an_operation_in_both_worlds() {
 
 #[test]
 fn a_server_that_gives_up_after_a_refused_call_is_not_accused() {
-    let Some(checkout) = Checkout::new("spliced") else { return };
-    assert_has(&checkout.run(KILLS, 2), "the simulation has refused `splice` to thread");
+    let Some(checkout) = Checkout::new("ringed") else { return };
+    assert_has(&checkout.run(KILLS, 2), "the simulation has refused `io_uring_setup` to thread");
+}
+
+#[test]
+fn a_refusal_that_a_server_has_survived_is_named_and_excuses_no_crash() {
+    let Some(checkout) = Checkout::new("ringed") else { return };
+    let probe = "ctypes.CDLL(None).syscall(IO_URING_SETUP, 1, None)\nif mode ==";
+    checkout.write("server.py", &checkout.read("server.py").replacen("if mode ==", probe, 1));
+
+    assert_has(&checkout.run(KILLS, 1), "the simulation has refused `io_uring_setup`");
 }
 
 #[test]
 fn a_search_in_which_such_a_server_gives_up_does_not_pass() {
-    let Some(checkout) = Checkout::new("spliced") else { return };
+    let Some(checkout) = Checkout::new("ringed") else { return };
     let line = "explore mine.toml --programs --workload register --faults kill --rate 10 --seed 1 --runs 1 --time 4s";
     assert_has(&checkout.run(line, 2), "verdict: unknown: a node has given up after the simulation had refused");
 }

@@ -5,7 +5,7 @@ cached    each is written, and never fsynced
 buffered  they wait in the process until its buffer is full
 racy      as `synced`, but a read puts its value back after a system call that it makes without the lock
 queued    it uses a message queue of System V, which the simulation does not have
-spliced   as `synced`, but it reads its log at a restart by splice(2), which the simulation refuses
+ringed    as `synced`, but it needs io_uring at a restart, which the simulation refuses
 """
 
 import ctypes
@@ -20,8 +20,9 @@ path = Path(sys.argv[2], "log")
 log = path.open("a")
 os.fsync(os.open(sys.argv[2], os.O_RDONLY))
 
-if mode == "spliced" and path.stat().st_size:
-    os.splice(os.open(path, os.O_RDONLY), os.pipe()[1], 1)
+IO_URING_SETUP = 425
+if mode == "ringed" and path.stat().st_size:
+    assert ctypes.CDLL(None).syscall(IO_URING_SETUP, 1, ctypes.create_string_buffer(120)) >= 0
 
 # A loss of power may have torn the last line.
 values = {line.split()[0]: line.split()[1] for line in path.read_text().splitlines() if line.endswith(" .")}
@@ -45,7 +46,7 @@ class Handler(BaseHTTPRequestHandler):
             log.write(f"{self.path} {value} .\n")
             if mode != "buffered":
                 log.flush()
-            if mode in ("synced", "spliced", "racy"):
+            if mode in ("synced", "ringed", "racy"):
                 os.fsync(log)
             if mode == "queued":
                 ctypes.CDLL(None).msgget(0, 0)

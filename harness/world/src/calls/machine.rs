@@ -7,7 +7,7 @@ use nix::libc;
 use rand::Rng;
 
 use super::{Call, CallResult, Outcome};
-use crate::abi::{Buffer, Pointer, Rusage, Sysinfo, Timespec, Tms};
+use crate::abi::{Buffer, Pointer, Rusage, Sysinfo, Tms};
 use crate::arch::PAGE_BYTES;
 use crate::machine::{FREE_MEMORY_BYTES, MEMORY_BYTES, Machines};
 use crate::process::Processes;
@@ -59,22 +59,6 @@ pub(super) fn describe(call: &Call, place: Pointer<Sysinfo>) -> CallResult {
     };
 
     call.tracee.write(place, &info)?;
-    Ok(Outcome::DONE)
-}
-
-/// Answers sched_getaffinity(2), whose set has room for so many bytes.
-pub(super) fn tell_processors(machines: &Machines, call: &Call, room: u64, set: Pointer<u64>) -> CallResult {
-    if room < size_of::<u64>() as u64 {
-        return Err(Errno::EINVAL.into());
-    }
-
-    call.tracee.write(set, &(u64::MAX >> (u64::BITS - machines.processors(call.machine))))?;
-    Ok(Outcome::count(size_of::<u64>()))
-}
-
-/// Answers sched_rr_get_interval(2) with the slice of an ordinary thread.
-pub(super) fn tell_time_slice(call: &Call, place: Pointer<Timespec>) -> CallResult {
-    call.tracee.write(place, &time::timespec(Duration::from_millis(4)))?;
     Ok(Outcome::DONE)
 }
 

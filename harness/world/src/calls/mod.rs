@@ -23,6 +23,7 @@ pub(crate) mod names;
 pub(crate) mod opening;
 pub(crate) mod polling;
 pub(crate) mod processes;
+mod scheduling;
 pub(crate) mod signals;
 mod socket_options;
 mod sockets;

@@ -5,13 +5,16 @@ use nix::libc;
 
 use super::arguments::Replaceable;
 use super::{Call, CallError, CallResult, Outcome};
-use crate::abi::{ChildStatus, Pointer, Rusage};
+use crate::abi::{ChildStatus, Fd, Pointer, Rusage};
 use crate::process::{Death, Processes};
 use crate::wait::{Source, Wait};
 use crate::world::World;
 
 /// The status of wait(2) for a child that was continued.
 const CONTINUED_STATUS: i32 = 0xffff;
+
+/// An id that Linux never gives to a process.
+pub(super) const NO_PROCESS: i32 = i32::MAX;
 
 /// The place at which a wait describes a child.
 #[derive(Clone, Copy)]
@@ -23,10 +26,6 @@ pub(super) enum Report {
 }
 
 pub(crate) fn clone(processes: &mut Processes, call: &Call, flags: i32) -> CallResult {
-    if flags & libc::CLONE_PIDFD != 0 {
-        return Err(CallError::absent("`CLONE_PIDFD`", Errno::EINVAL));
-    }
-
     // The world keeps one table of descriptors for each process.
     let makes_thread = flags & libc::CLONE_THREAD != 0;
     let shares_descriptors = flags & libc::CLONE_FILES != 0;
@@ -68,6 +67,14 @@ pub(super) fn tell_parent_death_signal(processes: &Processes, call: &Call, signa
     Ok(Outcome::DONE)
 }
 
+/// Returns the ids that the process of a pidfd has in each of its namespaces, from that of the world on. One that is gone has
+/// none.
+pub(super) fn ids_behind(call: &Call, pidfd: Fd) -> Result<Vec<i32>, Errno> {
+    let info = call.tracee.proc_file(&format!("fdinfo/{pidfd}")).map_err(|_| Errno::EBADF)?;
+    let ids = info.lines().find_map(|line| line.strip_prefix("NSpid:")).ok_or(Errno::EBADF)?;
+    Ok(ids.split_whitespace().flat_map(str::parse).filter(|id| *id > 0).collect())
+}
+
 /// Handles waitid(2), which names children by a kind of id.
 pub(super) fn wait_by_id(
     world: &mut World,
@@ -81,6 +88,10 @@ pub(super) fn wait_by_id(
     let children = match kind {
         libc::P_ALL => -1,
         libc::P_PID => id,
+        libc::P_PIDFD => {
+            let depth = world.processes.process(call.process).depth();
+            ids_behind(call, Fd(id))?.get(depth).copied().unwrap_or(NO_PROCESS)
+        }
         _ => id.wrapping_neg(),
     };
     wait(world, call, children, options, Report::Info(info), usage)

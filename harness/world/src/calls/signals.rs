@@ -6,6 +6,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::arguments::{Replaceable, Timeout};
+use super::processes::{NO_PROCESS, ids_behind};
 use super::{Call, CallResult, Outcome};
 use crate::abi::{Fd, Pointer, Sigaction, SignalSet};
 use crate::descriptor::Kind;
@@ -28,6 +29,13 @@ pub(super) fn kill(world: &mut World, call: &mut Call, id: i32, signal: Replacea
 
     let receivers = world.processes.named_by(call.process, id);
     signal_each(world, call, &receivers, None, signal)
+}
+
+/// Handles pidfd_send_signal(2).
+pub(super) fn kill_by_descriptor(world: &mut World, call: &mut Call, pidfd: Fd, signal: Replaceable) -> CallResult {
+    let depth = world.processes.process(call.process).depth();
+    let id = ids_behind(call, pidfd)?.get(depth).copied();
+    kill(world, call, id.unwrap_or(NO_PROCESS), signal)
 }
 
 pub(super) fn kill_thread(world: &mut World, call: &mut Call, id: i32, signal: Replaceable) -> CallResult {

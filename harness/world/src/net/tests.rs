@@ -172,3 +172,52 @@ fn a_multicast_reaches_the_members_that_are_not_cut_off() {
     run(&mut net, SECOND);
     assert_eq!(sockets.map(|socket| net.unread_bytes(socket)), [5, 5, 0, 0]);
 }
+
+#[test]
+fn a_slow_link_is_about_as_fast_as_on_linux() {
+    let Pair { mut net, client, server } = Pair::new(0);
+    let slow = LinkConditions { delay: Duration::from_millis(150), ..LinkConditions::default() };
+    net.wires.conditions = [((0, 1), slow.clone()), ((1, 0), slow)].into();
+
+    let began = net.now;
+    let mut unsent = 8_000_000;
+    let mut unread = unsent;
+
+    while unread > 0 {
+        let room = net.room_to_write(client).unwrap_or(0).min(unsent);
+        net.write(client, &vec![0; room]);
+        unsent -= room;
+
+        run(&mut net, Duration::from_millis(1));
+        let arrived = net.unread_bytes(server);
+        net.consume(server, arrived);
+        unread -= arrived;
+    }
+
+    // Linux takes 3.4 to 3.9 s, most of them for its slow start.
+    assert!((2.0..7.0).contains(&(net.now - began).as_secs_f64()), "{:?}", net.now - began);
+}
+
+#[test]
+fn a_second_small_write_waits_for_a_delayed_acknowledgement() {
+    for (has_no_delay, arrived_at_once) in [(0, 1), (1, 2)] {
+        let mut pair = Pair::new(0);
+        pair.set(libc::IPPROTO_TCP, libc::TCP_NODELAY, has_no_delay);
+        let Pair { mut net, client, server } = pair;
+
+        // A server that has answered at once is expected to do so again.
+        for sender in [client, server] {
+            net.write(sender, b"x");
+            run(&mut net, SECOND / 100);
+        }
+        net.consume(server, 1);
+
+        net.write(client, b"a");
+        net.write(client, b"b");
+        run(&mut net, SECOND / 100);
+        assert_eq!(net.unread_bytes(server), arrived_at_once);
+
+        run(&mut net, SECOND / 20);
+        assert_eq!(net.unread_bytes(server), 2);
+    }
+}

@@ -22,7 +22,7 @@ pub(crate) use family::Death;
 use fault_action::FaultAction;
 pub(crate) use monitor::Monitor;
 pub(crate) use signals::Delivery;
-pub(crate) use thread::{Spin, Thread};
+pub(crate) use thread::{Spin, Thread, Wishes};
 
 /// The world's own numbers, which grow with each new thread, process or namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -33,6 +33,7 @@ pub(crate) struct Thread {
     spin: Option<Spin>,
     pace: Pace,
     pub(super) cpu_time: Duration,
+    pub wishes: Wishes,
 
     /// Set until it was seen without a pending signal.
     pub(super) may_have_signal: bool,
@@ -48,6 +49,14 @@ pub(crate) struct Thread {
     deferred_signal: i32,
     /// Set while a SIGSTOP is pending that was only meant to interrupt it.
     is_to_be_stopped: bool,
+}
+
+/// What a thread has asked of the scheduler. The threads and processes that it makes inherit this.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Wishes {
+    pub niceness: i32,
+    /// The set of its processors, unless it has all.
+    pub processors: Option<u64>,
 }
 
 /// A thread's wait in a cycle.
@@ -72,6 +81,7 @@ impl Thread {
             spin: None,
             pace: Pace::default(),
             cpu_time: Duration::ZERO,
+            wishes: Wishes::default(),
             may_have_signal: false,
             wait_mask: Pointer::NULL,
             interrupted: None,

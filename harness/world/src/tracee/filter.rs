@@ -19,7 +19,7 @@ const UNSEEN: &[Sysno] = {
         // Signals
         rt_sigaction, rt_sigprocmask, rt_sigreturn, rt_sigpending, sigaltstack,
         // Identity
-        getpid, gettid, getppid, getpgid, setpgid, getsid, setsid, uname, sethostname, setdomainname, getuid,
+        getpid, gettid, getppid, getpgid, setpgid, getsid, setsid, pidfd_open, uname, sethostname, setdomainname, getuid,
         geteuid, getgid, getegid, getresuid, getresgid, getgroups, setuid, setgid, setreuid, setregid, setresuid,
         setresgid, setfsuid, setfsgid, setgroups, capget, capset,
         // Settings of a thread

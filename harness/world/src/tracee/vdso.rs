@@ -26,9 +26,9 @@ pub(crate) const OBJECT: usize = 0x1000;
 /// The offset of the code in that.
 pub(crate) const CODE: usize = 0x800;
 
-/// The nanoseconds by which a reading moves the clocks. It stands for the computing since the last one, too: a program that
-/// measures a short loop, as .NET does for its spin-waits, would otherwise enlarge that loop without end.
-const STEP: u64 = 1_000;
+/// The nanoseconds by which a reading moves the clocks. It stands for the computing since the last one, too. Runtimes such as
+/// .NET enlarge a loop until it takes more than a microsecond, and would never stop if no time passed.
+const STEP: u64 = 1_250;
 /// The readings after which the next is a system call, and a bound on those that are added in a loop on the clock.
 const READINGS: u64 = 200;
 const FURTHER_READINGS: u64 = 61;

@@ -105,6 +105,7 @@ impl World {
             Kind::Socket(socket) => self.network.readiness(*socket),
             Kind::Netlink(answers) => readable_if(!answers.borrow().is_empty()) | events::WRITABLE,
             Kind::Epoll(epoll) => readable_if(epoll.borrow_mut().has_event(|other| self.readiness(call, other))),
+            Kind::Counter { value, .. } if value.get() == u64::MAX - 1 => events::READABLE,
             Kind::Counter { value, .. } => readable_if(value.get() > 0) | events::WRITABLE,
             Kind::Timer(timer) => readable_if(self.timers.has_expired(*timer)),
             Kind::Signals(mask) => readable_if(self.processes.thread(call.thread).has_pending_signal(mask.get())),

@@ -55,6 +55,7 @@ impl World {
         self.processes.thread_mut(creator).forget_last_call();
         let thread = self.processes.thread(creator);
         let parent = thread.process();
+        let wishes = thread.wishes;
 
         let tracee = thread.tracee().other_thread()?;
         if tracee.wait()? != Stop::Signal(libc::SIGSTOP) {
@@ -63,13 +64,16 @@ impl World {
 
         if thread.makes_thread() {
             let new = self.add_thread(parent, tracee)?;
+            self.processes.thread_mut(new).wishes = wishes;
             self.processes.share_signals(creator, new);
             return Ok(());
         }
 
         let child = self.processes.add_child(creator, tracee.0, is_vfork, self.timeline.now())?;
         self.coverage.inherit(parent, child);
-        self.add_thread(child, tracee)?;
+
+        let first = self.add_thread(child, tracee)?;
+        self.processes.thread_mut(first).wishes = wishes;
 
         if is_vfork {
             self.scheduler.hold(creator);

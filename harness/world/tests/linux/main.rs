@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::process::Command;
 use std::time::Duration;
 
-use grudge_world::{End, Halt, Settings, World};
+use grudge_world::{End, Halt, Settings, World, name_limitations};
 
 const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py");
 
@@ -14,6 +14,7 @@ const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py
 struct Output {
     text: String,
     simulated: Duration,
+    limitations: Option<String>,
 }
 
 /// Returns the path of Python itself, since `python3` may be a slow script that finds it.
@@ -42,7 +43,9 @@ fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
 
     let text = fs::read_to_string(output).expect("it is text");
     assert!(status.success(), "seed {seed}: {status} after:\n{text}");
-    Ok(Output { text, simulated: world.record()?.simulated })
+
+    let record = world.record()?;
+    Ok(Output { text, simulated: record.simulated, limitations: name_limitations(&record.limitations) })
 }
 
 fn compare_with_linux(probe: &str) {
@@ -74,7 +77,10 @@ probes! {
     signals_beside_a_computation, poll_of_go, files, open_beneath, numbers_of_sockets_and_pipes,
     wait_for_all_beside_credentials, interrupted_wait_for_all, reset_during_wait_for_all, statx_beside_stat,
     counter_beside_a_blocked_fault, files_without_a_name, sendfile_between_files, copy_of_a_range,
-    forms_of_transfers, forms_of_waits, forms_of_names, operations_of_futexes
+    forms_of_transfers, forms_of_waits, forms_of_names, operations_of_futexes, named_pipes,
+    full_queues_of_unix_sockets, splices, control_messages, several_datagrams, time_wait, socket_options,
+    overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
+    wait_on_the_counter, unknown_number
 }
 
 #[test]
@@ -162,6 +168,49 @@ fn a_pseudo_terminal_halts_the_world_and_is_named() {
 
 #[test]
 fn a_wait_in_the_kernel_halts_the_world_and_is_named() {
-    let halt = simulate(0, &["-c", "import os; os.mkfifo('f'); open('f')"]).expect_err("nobody writes");
-    assert!(matches!(&halt, Halt::Sleeping { call, .. } if call == "openat"), "{halt}");
+    let program = "
+import ctypes, socket
+reader, writer = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+writer.send(b'x')
+buffer = (ctypes.c_size_t * 3)(0, 1, 0)
+buffer[0] = ctypes.addressof(buffer) + 16
+messages = (ctypes.c_size_t * 16)(*[0, 0, ctypes.addressof(buffer), 1, 0, 0, 0, 0] * 2)
+ctypes.CDLL(None).recvmmsg(reader.fileno(), messages, 2, 0, None)";
+
+    let halt = simulate(0, &["-c", program]).expect_err("no second message comes");
+    assert!(matches!(&halt, Halt::Sleeping { call, .. } if call == "recvmmsg"), "{halt}");
+}
+
+#[test]
+fn what_is_refused_or_ignored_is_named() {
+    let program = "
+import ctypes, socket
+ctypes.CDLL(None).syscall(425, 1, None)
+socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)";
+
+    let named = simulate(0, &["-c", program]).expect("it runs").limitations;
+    assert_eq!(named.as_deref(), Some("the simulation has refused `io_uring_setup`, and ignored `SO_RCVLOWAT`"));
+}
+
+#[test]
+fn a_short_sleep_ends_on_time() {
+    let program = "
+import ctypes, time
+began = time.monotonic()
+for _ in range(100): ctypes.CDLL(None).syscall(35, (ctypes.c_long * 2)(0, 100_000), None)
+print(round(time.monotonic() - began, 2))";
+    assert_eq!(simulate(1, &["-c", program]).expect("it runs").text, "0.02\n");
+}
+
+#[test]
+fn a_loop_that_is_doubled_until_it_takes_a_microsecond_ends() {
+    let program = "
+import time
+rounds = 1
+while True:
+    began = time.monotonic_ns()
+    sum(range(rounds))
+    if time.monotonic_ns() - began > 1_000: break
+    rounds *= 2";
+    simulate(0, &["-c", program]).expect("it ends");
 }

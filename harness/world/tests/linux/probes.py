@@ -741,4 +741,189 @@ def operations_of_futexes():
         print(struct.unpack("i", second))
 
 
+def named_pipes():
+    os.mkfifo("pipe")
+    show("nobody reads", lambda: os.open("pipe", os.O_WRONLY | os.O_NONBLOCK))
+
+    # Whichever end comes first waits. The writer is gone, and so is the name, before the reader has read.
+    for delay_of_writer, delay_of_reader in [(0.05, 0), (0, 0.05)]:
+        writer = subprocess.Popen(["sh", "-c", f"sleep {delay_of_writer}; echo hello >pipe; rm pipe"])
+        time.sleep(delay_of_reader)
+        with open("pipe") as reader:
+            print(writer.wait(), reader.read())
+        os.mkfifo("pipe")
+
+    signal.signal(signal.SIGALRM, lambda *_: os.close(-1))
+    signal.setitimer(signal.ITIMER_REAL, 0.05)
+    show("interrupted", lambda: open("pipe"))
+    show("nobody reads any more", lambda: os.open("pipe", os.O_WRONLY | os.O_NONBLOCK))
+
+
+def full_queues_of_unix_sockets():
+    listener = socket.socket(socket.AF_UNIX)
+    listener.bind("listener")
+    listener.listen(0)
+    first, second, impatient = (socket.socket(socket.AF_UNIX) for _ in range(3))
+    first.connect("listener")
+
+    impatient.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", 0, 50_000))
+    show("time limit", lambda: impatient.connect("listener"))
+    threading.Timer(0.05, listener.accept).start()
+    show("connect", lambda: second.connect("listener"))
+
+    receiver, sender = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
+    receiver.bind("receiver")
+    reader = threading.Timer(0.05, lambda: print(sum(len(receiver.recv(9)) for _ in range(1_000))))
+    reader.start()
+    for _ in range(1_000):
+        sender.sendto(b"x", "receiver")
+    reader.join()
+
+
+def splices():
+    client, server = pair()
+    reader, writer = os.pipe()
+    show("empty", lambda: os.splice(reader, client.fileno(), 9, flags=os.SPLICE_F_NONBLOCK))
+    show("no pipe", lambda: os.splice(server.fileno(), client.fileno(), 9))
+
+    threading.Timer(0.05, client.send, [b"hello"]).start()
+    print(os.splice(server.fileno(), writer, 99), os.splice(reader, server.fileno(), 2), client.recv(9))
+
+    file = os.open("file", os.O_RDWR | os.O_CREAT)
+    print(os.splice(reader, file, 99), os.splice(file, writer, 99, offset_src=1), os.read(reader, 9))
+    client.close()
+    print(os.splice(server.fileno(), writer, 99))
+
+
+def control_messages():
+    packet_info, wants_hops, stamp = 8, 12, 29
+    receiver, sender = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+    receiver.bind(("127.0.0.2", 0))
+    receiver.setsockopt(socket.IPPROTO_IP, packet_info, 1)
+    receiver.setsockopt(socket.IPPROTO_IP, wants_hops, 1)
+
+    source = (socket.IPPROTO_IP, packet_info, struct.pack("i4s4x", 0, socket.inet_aton("127.0.0.3")))
+    sender.sendmsg([b"x"], [source], 0, receiver.getsockname())
+    *message, (address, _) = receiver.recvmsg(9, 256)
+    print(message, address)
+
+    receiver.setsockopt(socket.SOL_SOCKET, stamp, 1)
+    sender.sendto(b"x", receiver.getsockname())
+    _, [(_, kind, value)], flags, _ = receiver.recvmsg(9, socket.CMSG_SPACE(16))
+    print(kind, abs(struct.unpack("ll", value)[0] - time.time()) < 60, flags)
+
+
+def several_datagrams():
+    libc = ctypes.CDLL(None)
+    receiver, sender = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+    receiver.bind(("127.0.0.1", 0))
+    sender.connect(receiver.getsockname())
+
+    content = memory("8x")
+    buffer = memory("PQ", ctypes.addressof(content), 8)
+    messages = memory("16xPQ32x" * 4, *[ctypes.addressof(buffer), 1] * 4)
+    wait_for_one = 0x10000
+    print(libc.sendmmsg(sender.fileno(), messages, 3, 0), libc.recvmmsg(receiver.fileno(), messages, 4, wait_for_one, None))
+
+
+def time_wait():
+    for reuses, server_closes_first in [(False, True), (False, False), (True, True)]:
+        listener, later = socket.socket(), socket.socket()
+        for end in (listener, later):
+            end.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, reuses)
+        listener.bind(("127.0.0.1", 0))
+        listener.listen()
+        address = listener.getsockname()
+
+        ends = [socket.create_connection(address), listener.accept()[0]]
+        first, second = reversed(ends) if server_closes_first else ends
+        listener.close()
+        first.close()
+        second.recv(1)
+        second.close()
+        show("bind", lambda: later.bind(address))  # noqa: B023
+
+
+def socket_options():
+    client, _server = pair()
+    show("read unknown", lambda: client.getsockopt(socket.SOL_SOCKET, 9_999))
+    show("set unknown", lambda: client.setsockopt(socket.SOL_SOCKET, 9_999, 1))
+    print(client.getsockopt(socket.IPPROTO_IP, socket.IP_TTL), client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+
+    state, timeout, segment = struct.unpack("B7xI4xI", client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 20))
+    print(state, timeout > 0, segment > 0)
+
+
+def overruns_of_a_timer():
+    libc = ctypes.CDLL(None)
+    number = signal.SIGRTMIN + 3
+    signal.pthread_sigmask(signal.SIG_BLOCK, [number])
+
+    timer = ctypes.c_void_p()
+    libc.timer_create(time.CLOCK_MONOTONIC, memory("8xi52x", number), ctypes.byref(timer))
+    libc.timer_settime(timer, 0, memory("4l", 0, 250_000_000, 0, 1_000_000), None)
+    time.sleep(0.51)
+
+    signal.sigwait([number])
+    print(libc.timer_getoverrun(timer) >= 2)
+
+
+def stop_during_epoll():
+    libc = ctypes.CDLL(None, use_errno=True)
+    child = os.fork()
+    if not child:
+        epoll = select.epoll()
+        libc.epoll_wait(epoll.fileno(), memory("12x"), 1, -1)
+        os._exit(ctypes.get_errno())
+
+    # The child may not wait yet.
+    while (status := os.waitpid(child, os.WNOHANG)) == (0, 0):
+        for sent in (signal.SIGSTOP, signal.SIGCONT):
+            os.kill(child, sent)
+            time.sleep(0.02)
+    print(errno.errorcode[os.WEXITSTATUS(status[1])])
+
+
+def descriptor_of_a_process():
+    child = subprocess.Popen(["sleep", "1000"])
+    descriptor = os.pidfd_open(child.pid)
+    print(events(descriptor))
+
+    signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+    select.select([descriptor], [], [])
+    print(os.waitid(os.P_PIDFD, descriptor, os.WEXITED).si_status)
+
+
+def times_of_files():
+    with open("file", "w") as file:
+        file.truncate(1 << 30)
+    os.symlink(os.path.abspath("file"), "link")
+
+    for path in ("link", "."):
+        os.utime(path, ns=(5_000_000_001, -7_000_000_000))
+        found = os.stat(path)
+        print(found.st_atime_ns, found.st_mtime_ns, abs(found.st_ctime - time.time()) < 60)
+    print(os.stat("file").st_blocks < 100)
+
+
+def flags_of_a_passed_file():
+    sender, receiver = socket.socketpair()
+    socket.send_fds(sender, [b"x"], [os.open("file", os.O_WRONLY | os.O_CREAT | os.O_SYNC)])
+    _, [passed], _, _ = socket.recv_fds(receiver, 1, 1)
+    print(fcntl.fcntl(passed, fcntl.F_GETFL) & os.O_SYNC == os.O_SYNC)
+
+
+def wait_on_the_counter():
+    # rdtsc; cmp byte [rdi], 0; je back; xor eax, eax; ret
+    wait = function("0f31 803f00 74f9 31c0 c3", ctypes.c_void_p)
+    flag = memory("B", 0)
+    threading.Timer(0.01, flag.__setitem__, [0, 1]).start()
+    print(wait(flag))
+
+
+def unknown_number():
+    libc = ctypes.CDLL(None, use_errno=True)
+    print(libc.syscall(9_999), errno.errorcode[ctypes.get_errno()])
+
+
 globals()[sys.argv[1]]()

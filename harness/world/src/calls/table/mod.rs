@@ -7,6 +7,7 @@ mod commands;
 mod subject;
 
 use nix::errno::Errno;
+use nix::libc;
 use syscalls::Sysno;
 
 use super::arguments::Timeout;
@@ -18,7 +19,7 @@ use super::timers::{self, Timer};
 use super::transfer::{self, Bytes};
 use super::{Call, CallError, CallResult, Outcome};
 use super::{clocks, descriptors, files, links, listing, machine, opening, polling, signals, sockets};
-use super::{mappings, named_pipes, socket_options, system_v};
+use super::{mappings, named_pipes, scheduling, socket_options, system_v};
 use crate::arch;
 use crate::limitations::Treatment;
 use crate::world::World;
@@ -29,7 +30,7 @@ pub(crate) use subject::{Subject, is_at, subject_of};
 const OF_NEWER_KERNELS: &[Sysno] = {
     use Sysno::*;
     &[
-        pidfd_open, pidfd_getfd, pidfd_send_signal, process_madvise, process_mrelease,
+        pidfd_getfd, process_madvise, process_mrelease,
         io_uring_setup, io_uring_enter, io_uring_register,
         io_setup, io_destroy, io_submit, io_cancel, io_getevents, io_pgetevents,
         futex_waitv, userfaultfd, perf_event_open, bpf, seccomp, landlock_create_ruleset, fanotify_init,
@@ -67,6 +68,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
 
         // Signals
         kill | rt_sigqueueinfo => signals::kill(world, call, a.int(), b.replaceable()),
+        pidfd_send_signal => signals::kill_by_descriptor(world, call, a.fd(), b.replaceable()),
         tkill => signals::kill_thread(world, call, a.int(), b.replaceable()),
         tgkill | rt_tgsigqueueinfo => signals::kill_thread(world, call, b.int(), c.replaceable()),
         rt_sigaction => signals::set_fault_action(&mut world.processes, call, b.pointer()),
@@ -198,16 +200,25 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         getrusage => machine::tell_usage(&world.processes, call, a.int(), b.pointer()),
         times => machine::tell_ticks(&world.processes, call, a.pointer()),
         sysinfo => machine::describe(call, a.pointer()),
-        sched_getaffinity => machine::tell_processors(&world.machines, call, b.ulong(), c.pointer()),
         getcpu => machine::tell_processor(call, a.pointer(), b.pointer()),
         mincore => machine::tell_resident_pages(call, a.buffer(b), c.pointer()),
-        sched_rr_get_interval => machine::tell_time_slice(call, b.pointer()),
-        getpriority => Ok(Outcome::Return(20)),
-        ioprio_get => Ok(Outcome::DONE),
 
-        // The order of threads is the seed's business.
-        sched_setaffinity | sched_setscheduler | sched_setparam | sched_setattr | setpriority | ioprio_set => {
-            call.ignore(format!("`{number}`"));
+        // Scheduling
+        sched_getaffinity => {
+            scheduling::tell_processors(&mut world.processes, &world.machines, call, a.int(), c.short_buffer(b))
+        }
+        sched_setaffinity => {
+            scheduling::set_processors(&mut world.processes, &world.machines, call, a.int(), c.short_buffer(b))
+        }
+        getpriority => scheduling::tell_priority(&mut world.processes, call, a.uint(), b.int()),
+        setpriority => scheduling::set_priority(&mut world.processes, call, a.uint(), b.int(), c.int()),
+        sched_setscheduler => scheduling::set_policy(&mut world.processes, call, a.int(), b.int() == libc::SCHED_OTHER),
+        sched_setparam => scheduling::set_policy(&mut world.processes, call, a.int(), true),
+        sched_setattr => scheduling::set_policy(&mut world.processes, call, a.int(), false),
+        sched_rr_get_interval => scheduling::tell_time_slice(call, b.pointer()),
+        ioprio_get => Ok(Outcome::DONE),
+        ioprio_set => {
+            call.ignore("`ioprio_set`");
             Ok(Outcome::DONE)
         }
 

@@ -60,7 +60,11 @@ pub(in crate::calls) fn send_file(
         return Err(CallError::refused("a `sendfile` from this kind of descriptor", Errno::EINVAL));
     };
     files::check_read(&mut world.storage, file)?;
+
     let given = call.tracee.read_optional(offset_place)?;
+    if given.is_some_and(|offset| offset < 0) {
+        return Err(Errno::EINVAL.into());
+    }
 
     let room = match &target.kind {
         Kind::Socket(socket) if world.network.protocol(*socket) == Protocol::Tcp => {

@@ -1,0 +1,84 @@
+//! `grudge sim -- COMMAND`.
+
+use super::{Checkout, assert_has};
+
+const RUN: &str = "store/sim-command/latest";
+
+/// Fails if its second thread comes first, which is the case with some seeds.
+const FLAKY: &str = "
+import os, threading
+order = []
+def work(name):
+    os.stat('.')
+    order.append(name)
+threads = [threading.Thread(target=work, args=[name]) for name in 'ab']
+[thread.start() for thread in threads], [thread.join() for thread in threads]
+print('the order is', *order)
+assert order == ['a', 'b']
+";
+
+fn with_script(script: &str) -> Option<Checkout> {
+    let checkout = Checkout::new("")?;
+    checkout.write("script", script);
+    Some(checkout)
+}
+
+#[test]
+fn a_command_has_its_own_output_and_exit_code() {
+    let Some(checkout) = with_script("sleep 600; date -u +%FT%R; echo oh >&2; exit 7") else { return };
+    let printed = checkout.run("sim --seed 1 -- sh script", 7);
+
+    assert_has(&printed, "2026-01-01T00:10\n");
+    assert_has(&printed, "oh\n");
+}
+
+#[test]
+fn a_command_changes_no_file_and_sees_no_earlier_run() {
+    let Some(checkout) = with_script("find . | sort; echo new >>script; head -c 9 /dev/urandom | od") else { return };
+    let before = checkout.read("script");
+
+    assert_eq!(checkout.run("sim --seed 1 -- sh script", 0), checkout.run("sim --seed 1 -- sh script", 0));
+    assert_eq!(checkout.read("script"), before);
+}
+
+#[test]
+fn a_search_shows_the_first_seed_that_fails_and_that_fails_again() {
+    let Some(checkout) = with_script(FLAKY) else { return };
+    let printed = checkout.run("sim --seeds 0..200 -- python3 -S script", 1);
+    assert_has(&printed, "the same in a second run");
+
+    let (_, line) = printed.split_once("reproduce: grudge ").expect("it names a command");
+    assert_has(&checkout.run(line.trim(), 1), "the order is b a");
+    assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "stderr");
+}
+
+#[test]
+fn a_search_without_a_failure_keeps_no_folder() {
+    let Some(checkout) = with_script("") else { return };
+
+    assert_has(&checkout.run("sim --seeds 0..3 -- true", 0), "has passed with 3 seeds");
+    assert_eq!(checkout.path("store/sim-command").read_dir().expect("a folder").count(), 0);
+}
+
+#[test]
+fn a_command_that_hangs_is_killed_and_can_be_looked_at() {
+    let Some(checkout) = with_script("echo before >/tmp/note; mkfifo /tmp/pipe; cat /tmp/pipe") else { return };
+
+    assert_has(&checkout.run("sim --seed 1 -- sh script", 124), "was still running after 3600.000 s");
+    assert_has(&checkout.run(&format!("debug {RUN} --shell -- cat /tmp/note"), 0), "before");
+}
+
+#[test]
+fn all_calls_agree_on_the_chosen_processors_and_on_sys() {
+    let script = "nproc; ls -d /sys/devices/system/cpu/cpu* | wc -l; grep -c ^processor /proc/cpuinfo
+        find /sys -type f -exec cat {} + >/dev/null && test ! -e /sys/fs/cgroup/cpu.max";
+    let Some(checkout) = with_script(script) else { return };
+
+    assert_has(&checkout.run("sim --seed 1 --processors 5 -- sh script", 0), "5\n5\n5\n");
+}
+
+#[test]
+fn a_system_may_still_follow_two_dashes() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    assert_has(&checkout.run("sim --faults none --time 1s --seed 1 -- ./mine.toml", 0), "verdict: valid");
+}

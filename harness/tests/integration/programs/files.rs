@@ -1,0 +1,62 @@
+//! What faults do to the files of simulated programs, shown by the server in `slots.py`.
+
+use super::{Checkout, SYSTEM, assert_has};
+
+const POWER: &str = "sim mine.toml --faults power --time 10s --concurrency 2 --keys 4 --seed 1";
+
+fn slots(mode: &str) -> Option<Checkout> {
+    let checkout = Checkout::new(mode)?;
+    checkout.write("server.py", include_str!("slots.py"));
+    Some(checkout)
+}
+
+fn assert_loses_writes(mode: &str) {
+    let Some(checkout) = slots(mode) else { return };
+    assert_has(&checkout.run(POWER, 1), "lost write");
+}
+
+#[test]
+fn a_loss_of_power_takes_what_was_written_through_a_mapping() {
+    assert_loses_writes("no-msync");
+}
+
+#[test]
+fn an_msync_saves_only_its_own_pages() {
+    assert_loses_writes("wrong-page");
+}
+
+#[test]
+fn a_mapping_that_is_made_writable_later_loses_its_writes_too() {
+    assert_loses_writes("protected");
+}
+
+#[test]
+fn a_loss_of_power_spares_what_an_msync_has_saved() {
+    let Some(checkout) = slots("msync") else { return };
+    checkout.run_twice("mine-register", POWER);
+}
+
+#[test]
+fn a_full_disk_cuts_a_write_short() {
+    let Some(checkout) = slots("journal") else { return };
+    let full = "[[script]]\nwhen = { at = '1s' }\nfault.disk = { targets = 'all', trouble = 'full' }\nhold = '1s'\n";
+    let kill = "[[script]]\nwhen = { at = '4s' }\nfault.kill = 'all'\nhold = '100ms'\n";
+    checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '6s'\nkeys = 4\n{full}{kill}"));
+
+    assert_has(&checkout.run("sim test.toml --rate 20 --seed 1", 1), "lost write");
+}
+
+#[test]
+fn the_times_of_files_outside_the_folder_of_a_node_outlast_its_restart() {
+    let Some(checkout) = slots("snapshots") else { return };
+    checkout.run("sim mine.toml --faults kill --fault-gap 1s --time 20s --concurrency 2 --keys 1 --seed 1", 0);
+}
+
+#[test]
+fn a_program_that_was_just_written_to_a_disk_can_be_executed() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let start = r#"["sh", "-c", "cp /bin/true {data}/helper && {data}/helper && exec $0 $@", "python3","#;
+    checkout.write("mine.toml", &SYSTEM.replace(r#"["python3","#, start));
+
+    checkout.run(POWER, 0);
+}

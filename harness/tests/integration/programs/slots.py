@@ -1,0 +1,117 @@
+"""Registers in files: slots.py ADDRESS FOLDER. The file `mode` beside it says how it keeps them:
+
+msync        in a shared mapping, of which each write syncs its page
+no-msync     the same without any sync
+wrong-page   the same, but it always syncs the first page, which has no register
+protected    as `no-msync`, in a mapping that is made writable only later
+journal      in a file to which it appends, and in which it leaves a write that was cut short
+snapshots    in the newest of two files outside its folder
+"""
+
+import ctypes
+import json
+import mmap
+import os
+import sys
+import zlib
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+PAGE = mmap.PAGESIZE
+PAGES = 1_000
+
+mode = Path(__file__).with_name("mode").read_text()
+folder = Path(sys.argv[2])
+
+
+def durable(file):
+    os.fsync(file)
+    os.fsync(os.open(folder, os.O_RDONLY))
+
+
+class Mapped:
+    def __init__(self):
+        file = os.open(folder / "slots", os.O_RDWR | os.O_CREAT)
+        os.ftruncate(file, PAGES * PAGE)
+        durable(file)
+
+        libc = ctypes.CDLL(None)
+        libc.mmap.restype = ctypes.c_void_p
+        rights = mmap.PROT_READ if mode == "protected" else mmap.PROT_READ | mmap.PROT_WRITE
+        self.start = libc.mmap(None, PAGES * PAGE, rights, mmap.MAP_SHARED, file, 0)
+        libc.mprotect(ctypes.c_void_p(self.start), PAGES * PAGE, mmap.PROT_READ | mmap.PROT_WRITE)
+
+    def page(self, key):
+        return self.start + PAGE * (1 + zlib.crc32(key.encode()) % (PAGES - 1))
+
+    def read(self, key):
+        return ctypes.string_at(self.page(key)).decode()
+
+    def write(self, key, value):
+        ctypes.memmove(self.page(key), value.encode() + b"\0", len(value) + 1)
+        if mode in ("msync", "wrong-page"):
+            page = self.page(key) if mode == "msync" else self.start
+            ctypes.CDLL(None).msync(ctypes.c_void_p(page), PAGE, 4)
+
+
+class Journal:
+    RECORD = 1_000
+
+    def __init__(self):
+        self.file = os.open(folder / "journal", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        self.values = {}
+        while (record := os.read(self.file, self.RECORD)).endswith(b"\n"):
+            self.values.update([record.decode().split()[:2]])
+
+    def read(self, key):
+        return self.values.get(key)
+
+    def write(self, key, value):
+        if os.write(self.file, f"{key} {value}".ljust(self.RECORD - 1).encode() + b"\n") < self.RECORD:
+            raise OSError("cut short")
+        self.values[key] = value
+
+
+class Snapshots:
+    FOLDER = Path("/var/tmp/snapshots")
+
+    def __init__(self):
+        self.FOLDER.mkdir(exist_ok=True)
+        newest = max(self.FOLDER.glob("?"), key=os.path.getmtime, default=None)
+        self.values = json.loads(newest.read_text()) if newest else {}
+        self.name = newest.name if newest else "a"
+
+    def read(self, key):
+        return self.values.get(key)
+
+    def write(self, key, value):
+        self.values[key] = value
+        self.name = "a" if self.name == "b" else "b"
+        (self.FOLDER / "new").write_text(json.dumps(self.values))
+        (self.FOLDER / "new").rename(self.FOLDER / self.name)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        value = store.read(self.path)
+        self.answer(200, value.encode()) if value else self.answer(404)
+
+    def do_PUT(self):
+        try:
+            store.write(self.path, self.rfile.read(int(self.headers["Content-Length"])).decode())
+        except OSError:
+            return self.answer(500)
+        self.answer(200)
+
+    def answer(self, status, body=b""):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+store = {"journal": Journal, "snapshots": Snapshots}.get(mode, Mapped)()
+HTTPServer((sys.argv[1], 8000), Handler).serve_forever()
