@@ -14,6 +14,8 @@ pub struct Settings {
     pub nodes: usize,
     /// The number of processors of each machine, at most 64; the seed chooses one or two if absent.
     pub processors: Option<u32>,
+    /// The most calls that a thread makes before another gets its turn.
+    pub longest_turn: u32,
     /// The time of day at the beginning, since 1970.
     pub epoch: Duration,
     /// The folder with the files of this run. They count as written at the beginning, and are no inputs.
@@ -45,12 +47,16 @@ impl Settings {
     /// The usual [`Settings::epoch`]: the beginning of 2026.
     pub const USUAL_EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
+    /// The usual [`Settings::longest_turn`].
+    pub const USUAL_TURN: u32 = 64;
+
     /// Returns the settings of a world that records nothing.
     pub fn new(seed: u64, nodes: usize, folder: PathBuf) -> Settings {
         Settings {
             seed,
             nodes,
             processors: None,
+            longest_turn: Settings::USUAL_TURN,
             epoch: Settings::USUAL_EPOCH,
             folder,
             spin_limit: Duration::from_secs(20),

@@ -109,7 +109,7 @@ class Libuv:
     def __init__(self, work: Path) -> None:
         self.source = work / "libuv"
         self.program = self.source / "build" / "uv_run_tests_a"
-        self.tests = [line.split()[0] for line in output_of([str(self.program), "--list"]).splitlines()]
+        self.tests = [line.split()[0] for line in output_of(["env", "UV_RUN_AS_ROOT=1", str(self.program), "--list"]).splitlines()]
         self.usual = self.all_units()
 
         header = (self.source / "include" / "uv" / "version.h").read_text()

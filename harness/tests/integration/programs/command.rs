@@ -9,7 +9,7 @@ const FLAKY: &str = "
 import os, threading
 order = []
 def work(name):
-    os.stat('.')
+    for _ in range(9): os.stat('.')
     order.append(name)
 threads = [threading.Thread(target=work, args=[name]) for name in 'ab']
 [thread.start() for thread in threads], [thread.join() for thread in threads]
@@ -34,7 +34,9 @@ fn a_command_has_its_own_output_and_exit_code() {
 
 #[test]
 fn a_command_changes_no_file_and_sees_no_earlier_run() {
-    let Some(checkout) = with_script("find . | sort; echo new >>script; head -c 9 /dev/urandom | od") else { return };
+    let Some(checkout) = with_script("find . | sort; echo \"# new\" >>script; head -c 9 /dev/urandom | od") else {
+        return;
+    };
     let before = checkout.read("script");
 
     assert_eq!(checkout.run("sim --seed 1 -- sh script", 0), checkout.run("sim --seed 1 -- sh script", 0));
@@ -48,7 +50,7 @@ fn a_search_shows_the_first_seed_that_fails_and_that_fails_again() {
     assert_has(&printed, "the same in a second run");
 
     let (_, line) = printed.split_once("reproduce: grudge ").expect("it names a command");
-    assert_has(&checkout.run(line.trim(), 1), "the order is b a");
+    assert_has(&checkout.run(line.lines().next().expect("a line"), 1), "the order is b a");
     assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "stderr");
 }
 

@@ -12,6 +12,7 @@ use rustc_hash::FxHashMap;
 
 use crate::machine::{MachineId, Machines};
 use crate::process::ThreadId;
+use crate::settings::Settings;
 use crate::time::{Agenda, Entry};
 use crate::timers::TimerId;
 use crate::wait::Source;
@@ -66,10 +67,10 @@ pub(crate) enum ThreadState {
 }
 
 impl Scheduler {
-    pub(crate) fn new(seed: u64, machines: &Machines) -> Scheduler {
+    pub(crate) fn new(settings: &Settings, machines: &Machines) -> Scheduler {
         Scheduler {
             threads: FxHashMap::default(),
-            queue: RunQueue::new(seed),
+            queue: RunQueue::new(settings),
             agenda: Agenda::default(),
             watchers: FxHashMap::default(),
             faults: (0..machines.count()).map(|_| Faults::default()).collect(),

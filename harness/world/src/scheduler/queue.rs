@@ -7,12 +7,14 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::machine::Stream;
 use crate::process::ThreadId;
+use crate::settings::Settings;
 
-/// The most calls that a thread makes before another gets its turn.
-const MAX_SLICE: u32 = 64;
+/// The calls that a thread makes in a turn which is not drawn.
+const FIXED_TURN: u32 = 64;
 
 pub(super) struct RunQueue {
     rng: ChaCha8Rng,
+    longest_turn: u32,
     /// The threads of the harness, which run first and in turn.
     first: VecDeque<ThreadId>,
     others: Vec<ThreadId>,
@@ -30,9 +32,17 @@ pub(crate) struct Turn {
 }
 
 impl RunQueue {
-    pub(super) fn new(seed: u64) -> RunQueue {
-        let rng = Stream::Scheduling.of(seed);
-        RunQueue { rng, first: VecDeque::new(), others: Vec::new(), preferred: Vec::new(), interrupted: None }
+    pub(super) fn new(settings: &Settings) -> RunQueue {
+        let rng = Stream::Scheduling.of(settings.seed);
+        let longest_turn = settings.longest_turn.max(1);
+        RunQueue {
+            rng,
+            longest_turn,
+            first: VecDeque::new(),
+            others: Vec::new(),
+            preferred: Vec::new(),
+            interrupted: None,
+        }
     }
 
     pub(super) fn push(&mut self, thread: ThreadId, is_of_harness: bool) {
@@ -84,11 +94,11 @@ impl RunQueue {
             None if self.others.is_empty() => return None,
             None => self.others.swap_remove(self.rng.random_range(0..self.others.len() as u32) as usize),
         };
-        Some(Turn { thread, calls: self.rng.random_range(1..=MAX_SLICE) })
+        Some(Turn { thread, calls: self.rng.random_range(1..=self.longest_turn) })
     }
 
     pub(super) fn pop_of_harness(&mut self) -> Option<Turn> {
-        Some(Turn { thread: self.first.pop_front()?, calls: MAX_SLICE })
+        Some(Turn { thread: self.first.pop_front()?, calls: FIXED_TURN })
     }
 
     /// Takes the first thread outside the harness that meets a condition.
@@ -97,7 +107,7 @@ impl RunQueue {
         let thread = self.preferred.iter().chain(&self.others).copied().chain(interrupted).find(|id| is_wanted(*id))?;
 
         self.remove(thread);
-        Some(Turn { thread, calls: MAX_SLICE })
+        Some(Turn { thread, calls: FIXED_TURN })
     }
 
     /// Exchanges a thread that was drawn for the best one that could have been. `is_better` compares two.

@@ -105,7 +105,7 @@ impl World {
         let machines = Machines::new(&settings);
         let mut world = World {
             timeline: Timeline::new(&settings, machines.count()),
-            scheduler: Scheduler::new(settings.seed, &machines),
+            scheduler: Scheduler::new(&settings, &machines),
             processes: Processes::default(),
             futexes: Futexes::default(),
             timers: Timers::default(),

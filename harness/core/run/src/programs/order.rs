@@ -19,6 +19,8 @@ pub struct Order {
     pub nodes: usize,
     /// Those of each machine; the seed chooses them if absent.
     pub processors: Option<u32>,
+    /// The most calls that a thread makes before another gets its turn, unless that is as usual.
+    pub longest_turn: Option<u32>,
     /// A folder that the programs see as empty, since it differs from run to run.
     pub hidden: Option<PathBuf>,
     /// Set if its system does without namespaces where the kernel refuses them.
@@ -92,6 +94,7 @@ impl Order {
             seed,
             nodes,
             processors: None,
+            longest_turn: None,
             hidden: None,
             can_run_bare: false,
             not_before: Duration::ZERO,

@@ -32,6 +32,10 @@ use crate::scratch::Scratch;
 /// The folder in a store that has all such runs.
 const FAMILY: &str = "sim-command";
 
+/// The most calls of a thread in a row, of which the seed chooses one. Short turns find a race between neighbouring calls, and
+/// long ones a thread that falls far behind. A server has the fault `preempt` for this.
+const LONGEST_TURNS: [u32; 4] = [64, 1, 16, 4];
+
 /// The files of a run.
 const REQUEST: &str = "command.json";
 const ENDING: &str = "ending.json";
@@ -160,7 +164,8 @@ impl CommandRequest {
         }
 
         let hidden = Some(self.family.clone());
-        let order = Order { processors: self.processors, hidden, ..Order::new(folder, self.seed, 1) };
+        let longest_turn = Some(LONGEST_TURNS[self.seed as usize % LONGEST_TURNS.len()]);
+        let order = Order { processors: self.processors, longest_turn, hidden, ..Order::new(folder, self.seed, 1) };
         let variables = self.variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
         supervise(&change(order), variables, &Stop::never())
     }

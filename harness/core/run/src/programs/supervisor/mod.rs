@@ -69,6 +69,7 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
         records_functions: order.records_functions,
         processors: order.processors,
+        longest_turn: order.longest_turn.unwrap_or(Settings::USUAL_TURN),
         ..Settings::new(order.seed, order.nodes, folder.into())
     };
 
