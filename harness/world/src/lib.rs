@@ -54,6 +54,11 @@
 //!   that the thread has raised while blocking it.
 //! - The links in `/proc/self/ns` and the files in `/proc/self/maps` have the kernel's own numbers, which differ from
 //!   run to run.
+//! - A `splice` from a pipe at its end waits for room in the socket before it returns 0.
+//! - A process that waits to open a named pipe does not follow that to a new name, and a named pipe that all have closed may
+//!   keep its bytes.
+//! - A control message for which the buffer is too short is left out, and not cut.
+//! - On a full disk, a hole in a file can still be written.
 //! - A cycle of locks on files is no `EDEADLK`.
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in

@@ -4,7 +4,7 @@
 //! itself, that would truncate it, or be refused to any user but its owner.
 
 use std::fs::{File, Permissions};
-use std::io;
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::thread;
@@ -16,7 +16,7 @@ pub struct OutputCopy(oneshot::Receiver<()>);
 
 impl OutputCopy {
     /// Begins to copy, and returns the end of the pipe for the container.
-    pub fn begin(mut log: File) -> io::Result<(OutputCopy, File)> {
+    pub fn begin(mut log: impl Write + Send + 'static) -> io::Result<(OutputCopy, File)> {
         let (mut reader, writer) = io::pipe()?;
         let writer = File::from(OwnedFd::from(writer));
         writer.set_permissions(Permissions::from_mode(0o666))?;
@@ -31,7 +31,7 @@ impl OutputCopy {
     }
 
     /// Waits until the log has all that was written.
-    pub(super) async fn finished(self) {
+    pub async fn finished(self) {
         drop(self.0.await);
     }
 }

@@ -3,7 +3,7 @@
 //! Such a change makes no system call, so it is found by comparing the file with a copy. That costs as much as the file
 //! has data, for each sync of it; holes cost nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -22,13 +22,29 @@ const BATCH: u64 = 64;
 
 const ZEROS: &[u8] = &[0; PAGE as usize];
 
-/// A file that may change at any moment.
+/// A file as the kernel names it in the list of a process's mappings (proc_pid_maps(5)). The path in that list is of no use:
+/// it may have been removed since, and is not quoted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MappedId {
+    /// The number of its file system.
+    pub device: u64,
+    /// Its number there.
+    pub inode: u64,
+}
+
+/// A file with a shared mapping.
 #[derive(Debug)]
 pub(super) struct MappedFile {
+    /// An overlay gets another device with each start of its node, so there may be several.
+    pub(super) ids: BTreeSet<MappedId>,
     pub(super) open: OpenFile,
-    /// Its pages as they were at the last look, without those of zeros.
-    copy: BTreeMap<u64, Box<[u8]>>,
+    /// Absent while no mapping was writable. Many stores only read through theirs, and must not pay for a copy.
+    copy: Option<PageCopy>,
 }
+
+/// The pages of a file as they were at the last look, without those of zeros.
+#[derive(Debug, Default)]
+struct PageCopy(BTreeMap<u64, Box<[u8]>>);
 
 /// A page that has changed, with what it held before.
 pub(super) struct ChangedPage {
@@ -37,28 +53,40 @@ pub(super) struct ChangedPage {
 }
 
 impl MappedFile {
-    pub(super) fn new(open: OpenFile) -> io::Result<MappedFile> {
-        let mut file = MappedFile { open, copy: BTreeMap::new() };
-        file.take_changes(WHOLE_FILE)?;
-        Ok(file)
+    pub(super) fn new(id: MappedId, open: OpenFile) -> MappedFile {
+        MappedFile { ids: BTreeSet::from([id]), open, copy: None }
+    }
+
+    /// Notes that it may change at any moment from now on.
+    pub(super) fn allow_writes(&mut self) -> io::Result<()> {
+        if self.copy.is_none() {
+            self.copy.insert(PageCopy::default()).take_changes(&self.open.file, WHOLE_FILE)?;
+        }
+        Ok(())
     }
 
     /// Returns the pages with one of these bytes that have changed since the last look.
     pub(super) fn take_changes(&mut self, bytes: Range<u64>) -> io::Result<Vec<ChangedPage>> {
+        self.copy.as_mut().map_or(Ok(Vec::new()), |copy| copy.take_changes(&self.open.file, bytes))
+    }
+}
+
+impl PageCopy {
+    fn take_changes(&mut self, file: &File, bytes: Range<u64>) -> io::Result<Vec<ChangedPage>> {
         let end = bytes.end.min(WHOLE_FILE.end).div_ceil(PAGE);
         let mut next = bytes.start / PAGE;
         let mut changes = Vec::new();
 
         while next < end {
-            let data = pages_with_data(&self.open.file, next..end)?;
+            let data = pages_with_data(file, next..end)?;
 
             // What has become a hole, or now lies behind the end, reads as zeros.
-            let emptied: Vec<u64> = self.copy.range(next..data.start).map(|(page, _)| *page).collect();
+            let emptied: Vec<u64> = self.0.range(next..data.start).map(|(page, _)| *page).collect();
             changes.extend(emptied.into_iter().filter_map(|page| self.update(page, ZEROS)));
 
             for first in data.clone().step_by(BATCH as usize) {
                 let length = BATCH.min(data.end - first) * PAGE;
-                let mut content = read_at_most(&self.open.file, first * PAGE, length)?;
+                let mut content = read_at_most(file, first * PAGE, length)?;
                 content.resize(length as usize, 0);
 
                 let pages = content.chunks(PAGE as usize).zip(first..);
@@ -70,11 +98,11 @@ impl MappedFile {
     }
 
     fn update(&mut self, page: u64, content: &[u8]) -> Option<ChangedPage> {
-        if self.copy.get(&page).map_or(ZEROS, |known| known) == content {
+        if self.0.get(&page).map_or(ZEROS, |known| known) == content {
             return None;
         }
 
-        let old = if content == ZEROS { self.copy.remove(&page) } else { self.copy.insert(page, content.into()) };
+        let old = if content == ZEROS { self.0.remove(&page) } else { self.0.insert(page, content.into()) };
         Some(ChangedPage { page, old })
     }
 }

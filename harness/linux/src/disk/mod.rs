@@ -93,6 +93,7 @@ pub use damage::{DamageOrder, FileChange, FileChoice, FileDamage};
 pub use defect::{DiskDefect, DiskDefects};
 pub use gate::{FileCall, FileEvent, Moment, Watch};
 pub use layers::{Layer, MACHINE_FOLDER};
+pub use mapped_pages::MappedId;
 pub use mount::{Disk, DiskError};
 pub use pattern::FilePattern;
 pub use probe::{DefectEnd, DiskProbe};

@@ -18,10 +18,11 @@ use nix::fcntl::FallocateFlags;
 use nix::sys::stat::FileStat;
 
 use super::damage::{self, FileCopy};
+use super::dirty_pages::PAGE;
 use super::gate::{CallCounts, Watch};
 use super::harness_file::{self, TRASH};
 use super::layers::{self, MACHINE_FOLDER};
-use super::mapped_pages::{MappedFile, WHOLE_FILE};
+use super::mapped_pages::{MappedFile, MappedId, WHOLE_FILE};
 use super::state::{DiskState, ROOT};
 use super::{DATA, DiskCommand, DiskDefects, DiskResponse, FileCall, Moment, errno};
 
@@ -40,7 +41,7 @@ pub struct SimulatedDisk {
     /// The number of the last change of each file, by inode.
     changes: BTreeMap<u64, u64>,
     last_change: u64,
-    /// The files that can change through memory, in the order in which they were first mapped.
+    /// The files with shared mappings, in the order in which they were first mapped.
     mapped: Vec<MappedFile>,
     /// The inodes of the files that have got the last of the space since the disk is full.
     filled: BTreeSet<u64>,
@@ -157,7 +158,7 @@ impl SimulatedDisk {
 
         let response = self.obey(command);
         if loses_power {
-            self.mapped.clear();
+            self.keep_mappings(&BTreeSet::new());
         }
 
         // Damage is no change of the node's, which a loss of power could undo.
@@ -278,8 +279,8 @@ impl SimulatedDisk {
 
     /// Does the same for the part that still fits of a write which a full disk has refused, and returns its length.
     ///
-    /// What lies within the file fits. The first such write to each file also gets the space that was left, and `choose`
-    /// picks its length among those that are possible.
+    /// What lies within the blocks of the file fits. The first such write to each file also gets the blocks that were left,
+    /// and `choose` picks the byte before which they end.
     pub fn before_short_write(
         &mut self,
         file: DiskFile,
@@ -287,8 +288,13 @@ impl SimulatedDisk {
         length: u64,
         choose: impl FnOnce(Range<u64>) -> u64,
     ) -> Result<u64, Errno> {
-        let within = self.state.stat(file.ino)?.st_size.cast_unsigned().saturating_sub(offset);
-        let fitting = if self.filled.insert(file.ino) { choose(within..length) } else { within };
+        let allocated = self.state.stat(file.ino)?.st_size.cast_unsigned().next_multiple_of(PAGE);
+        let end = match self.filled.insert(file.ino) {
+            true => choose(allocated.max(offset)..offset + length) / PAGE * PAGE,
+            false => allocated,
+        };
+
+        let fitting = end.saturating_sub(offset);
         if fitting == 0 {
             return Err(Errno::ENOSPC);
         }
@@ -334,27 +340,52 @@ impl SimulatedDisk {
 
     // ---- mappings
 
-    /// Reports a file that can be changed through memory from now on.
-    pub fn map(&mut self, file: DiskFile) -> Result<(), Errno> {
-        if !self.mapped.iter().any(|mapped| mapped.open.ino == file.ino) {
-            self.mapped.push(MappedFile::new(self.state.file(file.handle)?).map_err(|error| errno(&error))?);
+    /// Reports a shared mapping of a file that is open for writing.
+    pub fn map(&mut self, file: DiskFile, id: MappedId) -> Result<(), Errno> {
+        for mapped in &mut self.mapped {
+            mapped.ids.remove(&id);
         }
+
+        if let Some(known) = self.mapped.iter_mut().find(|mapped| mapped.open.ino == file.ino) {
+            known.ids.insert(id);
+            return Ok(());
+        }
+
+        self.mapped.push(MappedFile::new(id, self.state.file(file.handle)?));
+        self.state.remember(file.ino);
         Ok(())
     }
 
-    /// Returns true if any file may have changed in that way.
+    /// Reports that a mapped file can be changed through memory from now on, if it lies on this disk.
+    pub fn allow_writes(&mut self, id: MappedId) -> Result<(), Errno> {
+        let Some(mapped) = self.mapped.iter_mut().find(|mapped| mapped.ids.contains(&id)) else { return Ok(()) };
+        mapped.allow_writes().map_err(|error| errno(&error))
+    }
+
+    /// Opens a mapped file; none if it does not lie on this disk.
+    pub fn open_mapped(&mut self, id: MappedId) -> Option<DiskFile> {
+        let open = &self.mapped.iter().find(|mapped| mapped.ids.contains(&id))?.open;
+
+        self.state.remember(open.ino);
+        Some(DiskFile { handle: self.state.add_handle(open.clone()), ino: open.ino })
+    }
+
+    /// Returns true if any file is mapped.
     pub fn has_mappings(&self) -> bool {
         !self.mapped.is_empty()
     }
 
     /// Notes the changes so far, so that they begin to age. Only these files can change any further.
-    pub fn look_at_mappings(&mut self, still_mapped: &[DiskPath]) -> Result<(), Errno> {
+    pub fn look_at_mappings(&mut self, still_mapped: &BTreeSet<MappedId>) -> Result<(), Errno> {
         self.collect_changes(None, WHOLE_FILE)?;
-
-        let found = still_mapped.iter().filter_map(|path| fs::symlink_metadata(self.home.join(&path.0)).ok());
-        let inodes: BTreeSet<u64> = found.map(|metadata| metadata.ino()).collect();
-        self.mapped.retain(|mapped| inodes.contains(&mapped.open.ino));
+        self.keep_mappings(still_mapped);
         Ok(())
+    }
+
+    fn keep_mappings(&mut self, kept: &BTreeSet<MappedId>) {
+        for unmapped in self.mapped.extract_if(.., |mapped| mapped.ids.is_disjoint(kept)) {
+            self.state.forget(unmapped.open.ino, 1);
+        }
     }
 
     /// Makes these bytes of a file durable, as msync(2) does.

@@ -18,7 +18,7 @@ use nix::unistd::{Gid, Uid, UnlinkatFlags, fchownat, getegid, geteuid, linkat, s
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::dirty_pages::{CrashModel, DirtyFile};
+use super::dirty_pages::{CrashModel, DirtyFile, PAGE};
 use super::extents::{self, ExtentProperty};
 use super::harness_file::{self, HarnessFile};
 use super::layers::{MACHINE_FOLDER, WHITEOUT, path_of_node, with_whiteout};
@@ -222,6 +222,11 @@ impl DiskState {
         with_whiteout(stat)
     }
 
+    /// Counts one more lookup of an inode that is known.
+    pub(super) fn remember(&mut self, ino: u64) {
+        self.nodes.entry(ino).and_modify(|node| node.lookups += 1);
+    }
+
     pub(super) fn forget(&mut self, ino: u64, lookups: u64) {
         if let Some(node) = self.nodes.get_mut(&ino).filter(|_| ino != ROOT) {
             node.lookups = node.lookups.saturating_sub(lookups);
@@ -385,9 +390,13 @@ impl DiskState {
         let writes_here = write && self.simulated_time.is_none();
         let file = OpenOptions::new().read(true).write(writes_here).open(path).map_err(|error| errno(&error))?;
 
+        Ok(self.add_handle(OpenFile { file: Arc::new(file), ino, write }))
+    }
+
+    pub(super) fn add_handle(&mut self, open: OpenFile) -> u64 {
         let handle = self.handle();
-        self.files.insert(handle, OpenFile { file: Arc::new(file), ino, write });
-        Ok(handle)
+        self.files.insert(handle, open);
+        handle
     }
 
     fn handle(&mut self) -> u64 {
@@ -504,9 +513,10 @@ impl DiskState {
             return Ok(());
         }
 
+        // Which blocks a real file has differs from run to run, so a simulated one has all up to its end.
         if self.simulated_time.is_some() {
-            let size = open.file.metadata().map_err(|error| errno(&error))?.len();
-            return if length == 0 || offset.saturating_add(length) <= size { Ok(()) } else { Err(Errno::ENOSPC) };
+            let allocated = open.file.metadata().map_err(|error| errno(&error))?.len().next_multiple_of(PAGE);
+            return if length == 0 || offset.saturating_add(length) <= allocated { Ok(()) } else { Err(Errno::ENOSPC) };
         }
 
         let lacking = extents::gaps(&open.file, offset..offset.saturating_add(length), ExtentProperty::Space);

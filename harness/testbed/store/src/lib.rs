@@ -31,6 +31,9 @@ pub const LANES: &str = "nodes.csv";
 /// The file with the results of a search, in its folder.
 pub const SEARCH_RESULTS: &str = "explore.json";
 
+/// The file by which the run of a single command in simulation is known.
+pub const COMMAND: &str = "command.json";
+
 /// The folder of a run with the files of its simulated world.
 pub const WORLD: &str = "world";
 /// The list of the last system calls there. The second word of each line is its node.
@@ -69,6 +72,8 @@ impl RunFolder {
         let latest = path.join("latest");
         let why = if is_search(path) || is_suite(path) {
             "it has many runs, which `grudge report` of it names".to_owned()
+        } else if path.join(COMMAND).is_file() {
+            "it is that of a single command, which has no history; `grudge debug` shows what that did".to_owned()
         } else if is_run(&latest) {
             format!("it has no test.toml (try {})", latest.display())
         } else if let Some(run) = path.parent().filter(|parent| is_run(parent) && path.is_file()) {

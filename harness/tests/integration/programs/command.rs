@@ -51,7 +51,41 @@ fn a_search_shows_the_first_seed_that_fails_and_that_fails_again() {
 
     let (_, line) = printed.split_once("reproduce: grudge ").expect("it names a command");
     assert_has(&checkout.run(line.lines().next().expect("a line"), 1), "the order is b a");
-    assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "stderr");
+    assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "exit_group");
+}
+
+#[test]
+fn a_command_that_opens_its_output_again_loses_none_of_it() {
+    let Some(checkout) = with_script("echo the first line >&2; echo next >/dev/stderr") else { return };
+    assert_has(&checkout.run("sim --seed 1 -- sh script", 0), "the first line\nnext\n");
+}
+
+#[test]
+fn output_beyond_the_limit_is_left_out() {
+    let Some(checkout) = with_script("dd if=/dev/zero bs=1M count=70 status=none") else { return };
+    checkout.run("sim --seed 1 -- sh script", 0);
+
+    let kept = checkout.read(&format!("{RUN}/stdout"));
+    assert_eq!(&kept[64 << 20..], "\n[the output after the first 64 MiB is left out]\n");
+}
+
+#[test]
+fn a_loop_that_waits_for_a_file_lets_others_run() {
+    let script = "import os\nif os.fork(): \n  n = 0\n  while not os.access('/tmp/made', 0): n += 1\nelse: open('/tmp/made', 'w')";
+    let Some(checkout) = with_script(script) else { return };
+    checkout.run("sim --seeds 0..4 -- python3 -S script", 0);
+}
+
+#[test]
+fn the_run_of_a_command_that_has_failed_is_pruned_as_a_failure() {
+    let Some(checkout) = with_script("exit 3") else { return };
+    checkout.run("sim --seed 1 -- sh script", 3);
+
+    checkout.run("prune --keep-valid 0s", 0);
+    assert_has(&checkout.run(&format!("report {RUN}"), 254), "`grudge debug` shows");
+
+    checkout.run("prune --keep-failed 0s", 0);
+    assert_has(&checkout.run(&format!("report {RUN}"), 254), "does not exist");
 }
 
 #[test]

@@ -37,6 +37,12 @@ fn a_loss_of_power_spares_what_an_msync_has_saved() {
 }
 
 #[test]
+fn an_msync_finds_a_file_that_has_lost_the_name_of_its_mapping() {
+    let Some(checkout) = slots("relinked") else { return };
+    checkout.run(POWER, 0);
+}
+
+#[test]
 fn a_full_disk_cuts_a_write_short() {
     let Some(checkout) = slots("journal") else { return };
     let full = "[[script]]\nwhen = { at = '1s' }\nfault.disk = { targets = 'all', trouble = 'full' }\nhold = '1s'\n";

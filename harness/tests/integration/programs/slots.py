@@ -1,9 +1,10 @@
 """Registers in files: slots.py ADDRESS FOLDER. The file `mode` beside it says how it keeps them:
 
 msync        in a shared mapping, of which each write syncs its page
-no-msync     the same without any sync
+relinked     the same, in a file that has lost the name under which it was mapped, and has another
+no-msync     as `msync` without any sync
 wrong-page   the same, but it always syncs the first page, which has no register
-protected    as `no-msync`, in a mapping that is made writable only later
+protected    as `no-msync`, in a mapping that is writable only during each write
 journal      in a file to which it appends, and in which it leaves a write that was cut short
 snapshots    in the newest of two files outside its folder
 """
@@ -33,13 +34,21 @@ class Mapped:
     def __init__(self):
         file = os.open(folder / "slots", os.O_RDWR | os.O_CREAT)
         os.ftruncate(file, PAGES * PAGE)
+        if mode == "relinked":
+            (folder / "alias").unlink(missing_ok=True)
+            os.link(folder / "slots", folder / "alias")
+            file = os.open(folder / "alias", os.O_RDWR)
+            os.unlink(folder / "alias")
         durable(file)
 
         libc = ctypes.CDLL(None)
         libc.mmap.restype = ctypes.c_void_p
         rights = mmap.PROT_READ if mode == "protected" else mmap.PROT_READ | mmap.PROT_WRITE
         self.start = libc.mmap(None, PAGES * PAGE, rights, mmap.MAP_SHARED, file, 0)
-        libc.mprotect(ctypes.c_void_p(self.start), PAGES * PAGE, mmap.PROT_READ | mmap.PROT_WRITE)
+
+    def protect(self, rights):
+        if mode == "protected":
+            ctypes.CDLL(None).mprotect(ctypes.c_void_p(self.start), PAGES * PAGE, rights)
 
     def page(self, key):
         return self.start + PAGE * (1 + zlib.crc32(key.encode()) % (PAGES - 1))
@@ -48,9 +57,12 @@ class Mapped:
         return ctypes.string_at(self.page(key)).decode()
 
     def write(self, key, value):
+        self.protect(mmap.PROT_READ | mmap.PROT_WRITE)
         ctypes.memmove(self.page(key), value.encode() + b"\0", len(value) + 1)
-        if mode in ("msync", "wrong-page"):
-            page = self.page(key) if mode == "msync" else self.start
+        self.protect(mmap.PROT_READ)
+
+        if mode in ("msync", "relinked", "wrong-page"):
+            page = self.start if mode == "wrong-page" else self.page(key)
             ctypes.CDLL(None).msync(ctypes.c_void_p(page), PAGE, 4)
 
 

@@ -106,8 +106,7 @@ pub(super) fn write(storage: &mut Storage, call: &mut Call, open: &OpenFile, wri
 
         let short = match (storage.disk(machine).before_write(file, offset, length), write.buffers) {
             (Err(Errno::ENOSPC), Some(buffers)) if !call.is_of_harness => {
-                let unit = if open.has_hidden_flag(libc::O_DIRECT) { SECTOR_BYTES } else { 1 };
-                let fitting = storage.cut_short(place, offset, length, unit)?;
+                let fitting = storage.cut_short(place, offset, length)?;
                 Some(call.tracee.gather::<u8>(buffers, fitting as usize)?)
             }
             (checked, _) => checked.map(|()| None)?,

@@ -1,7 +1,6 @@
 //! The calls on shared mappings of files, through which a program writes without any call.
 
 use std::ops::Range;
-use std::path::Path;
 
 use grudge_linux::disk::{DiskFile, SimulatedDisk};
 use nix::errno::Errno;
@@ -17,7 +16,7 @@ use crate::tracee::Mapping;
 use crate::world::World;
 
 /// Handles an mmap(2) of a file with `MAP_SHARED`.
-pub(super) fn map(world: &mut World, call: &Call, protection: i32, descriptor: Fd) -> CallResult {
+pub(super) fn map(world: &mut World, call: &mut Call, protection: i32, descriptor: Fd) -> CallResult {
     if call.is_of_harness {
         return Ok(Outcome::Pass);
     }
@@ -27,17 +26,23 @@ pub(super) fn map(world: &mut World, call: &Call, protection: i32, descriptor: F
         return Ok(Outcome::Pass);
     };
 
-    // Many stores only read through their mapping, and must not pay for a copy of their file.
-    if protection & libc::PROT_WRITE == 0 {
-        world.processes.process_mut(call.process).has_protected_mapping |= open.on_disk.is_some();
-        return Ok(Outcome::Pass);
+    let is_writable = protection & libc::PROT_WRITE != 0;
+    if is_writable {
+        open.inode.filled.set(None);
     }
+    let Some(OnDisk { machine, file, .. }) = open.on_disk else { return Ok(Outcome::Pass) };
 
-    open.inode.filled.set(None);
-    if let Some(OnDisk { machine, file, .. }) = open.on_disk {
-        world.storage.disk(machine).map(file)?;
+    let address = call.execute()?;
+    let Some(mapping) = call.tracee.mapping_at(address.cast_unsigned()) else { return Ok(Outcome::Return(address)) };
+
+    let disk = world.storage.disk(machine);
+    disk.map(file, mapping.file)?;
+    if is_writable {
+        disk.allow_writes(mapping.file)?;
+    } else {
+        world.processes.process_mut(call.process).has_protected_mapping = true;
     }
-    Ok(Outcome::Pass)
+    Ok(Outcome::Return(address))
 }
 
 /// Handles an mprotect(2) with `PROT_WRITE`.
@@ -46,11 +51,8 @@ pub(super) fn allow_writes(processes: &Processes, storage: &mut Storage, call: &
         return Ok(Outcome::Pass);
     }
 
-    let disk = storage.disk(call.machine);
-    for part in open_parts(disk, &call.tracee.mappings_in(pages_of(memory))) {
-        let mapped = disk.map(part.file);
-        disk.close(part.file);
-        mapped?;
+    for mapping in call.tracee.mappings_in(pages_of(memory)).iter().filter(|mapping| mapping.is_shared) {
+        storage.disk(call.machine).allow_writes(mapping.file)?;
     }
     Ok(Outcome::Pass)
 }
@@ -89,8 +91,7 @@ struct Part {
 /// Opens the files of those mappings that are shared, and lie on a disk. The caller has to close them.
 fn open_parts(disk: &mut SimulatedDisk, mappings: &[Mapping]) -> Vec<Part> {
     let open = |mapping: &Mapping| {
-        let path = disk.find(Path::new(&mapping.path), mapping.inode)?;
-        Some(Part { file: disk.open_file(&path, false).ok()?, bytes: mapping.offset..mapping.offset + mapping.length })
+        Some(Part { file: disk.open_mapped(mapping.file)?, bytes: mapping.offset..mapping.offset + mapping.length })
     };
     mappings.iter().filter(|mapping| mapping.is_shared).filter_map(open).collect()
 }

@@ -65,7 +65,7 @@ impl Opening {
             && flags & libc::O_TMPFILE == libc::O_TMPFILE
             && Name::resolve(&world.storage, call, at.folder, &path.join("file")).is_some_and(|it| it.is_on_disk())
         {
-            return Err(Errno::EOPNOTSUPP.into());
+            return Err(CallError::absent("`O_TMPFILE`", Errno::EOPNOTSUPP));
         }
 
         if changes && let Some(name) = Name::resolve(&world.storage, call, at.folder, &path) {

@@ -18,7 +18,7 @@ use syscalls::Sysno;
 use super::names::{self, Name, NewName};
 use super::transfer::{await_other_socket, await_ready};
 use super::{Call, CallError, CallResult, Outcome};
-use crate::abi::{Buffer, Fd, Ifconf, Ifreq, Pointer, Room};
+use crate::abi::{Buffer, Fd, Ifconf, Ifreq, Pointer, Room, SockaddrIn6};
 use crate::coverage::Coverage;
 use crate::descriptor::{Kind, Stream, Streams, events};
 use crate::halt::Halt;
@@ -102,6 +102,11 @@ pub(super) fn open(
 
 pub(super) fn bind(world: &mut World, call: &mut Call, descriptor: Fd, address: Buffer) -> CallResult {
     if let Some(socket) = call.descriptors.socket(descriptor) {
+        // A datagram of a socket of IPv6 may go to an address of IPv4, but a bind does not take one.
+        if world.network.family(socket) == Family::Ipv6 && address.length < size_of::<SockaddrIn6>() {
+            return Err(Errno::EINVAL.into());
+        }
+
         let address = address_for(&world.network, call, socket, address)?.ok_or(Errno::EAFNOSUPPORT)?;
         if (1..FIRST_HIGH_PORT).contains(&address.port()) && !may_bind_low_port(call, address.port())? {
             return Err(Errno::EACCES.into());

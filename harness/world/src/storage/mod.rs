@@ -219,10 +219,10 @@ impl Storage {
     }
 
     /// Draws the length of a write that a full disk cuts short.
-    pub(crate) fn cut_short(&mut self, on_disk: &OnDisk, offset: u64, length: u64, unit: u64) -> Result<u64, Errno> {
+    pub(crate) fn cut_short(&mut self, on_disk: &OnDisk, offset: u64, length: u64) -> Result<u64, Errno> {
         let Drive { rng, disk, .. } = &mut self.drives[on_disk.machine.0];
         let disk = disk.as_mut().expect("a disk stays once it is attached");
-        disk.before_short_write(on_disk.file, offset, length, |lengths| rng.random_range(lengths) / unit * unit)
+        disk.before_short_write(on_disk.file, offset, length, |ends| rng.random_range(ends))
     }
 
     /// Returns the machines whose disks have to look at their mapped files now.

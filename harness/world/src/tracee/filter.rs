@@ -8,7 +8,8 @@ use syscalls::Sysno;
 use crate::abi::SockFilter;
 use crate::arch::{self, ARCHITECTURE, quick_poll};
 
-/// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files.
+/// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files. No
+/// program repeats one of them to wait for another.
 #[rustfmt::skip]
 const UNSEEN: &[Sysno] = {
     use Sysno::*;
@@ -17,16 +18,16 @@ const UNSEEN: &[Sysno] = {
         mmap, munmap, mprotect, madvise, mremap, brk, mlock, mlock2, munlock, mlockall, munlockall, membarrier, mbind,
         get_mempolicy, set_mempolicy, pkey_alloc, pkey_free, pkey_mprotect, memfd_create, shmget, shmat, shmdt, semget,
         // Signals
-        rt_sigaction, rt_sigprocmask, rt_sigreturn, rt_sigpending, sigaltstack,
+        rt_sigaction, rt_sigprocmask, rt_sigreturn, sigaltstack,
         // Identity
-        getpid, gettid, getppid, getpgid, setpgid, getsid, setsid, pidfd_open, uname, sethostname, setdomainname, getuid,
+        getpid, gettid, getpgid, setpgid, getsid, setsid, pidfd_open, uname, sethostname, setdomainname, getuid,
         geteuid, getgid, getegid, getresuid, getresgid, getgroups, setuid, setgid, setreuid, setregid, setresuid,
         setresgid, setfsuid, setfsgid, setgroups, capget, capset,
         // Settings of a thread
         set_robust_list, get_robust_list, personality, getrlimit, setrlimit, prlimit64, umask,
         sched_getparam, sched_getscheduler, sched_getattr, sched_get_priority_max, sched_get_priority_min,
         // Files, apart from their content and their times
-        getcwd, chdir, fchdir, faccessat, faccessat2, fchmod, fchmodat, fchmodat2, fchown, fchownat, getxattr,
+        getcwd, chdir, fchdir, fchmod, fchmodat, fchmodat2, fchown, fchownat, getxattr,
         lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr, llistxattr, flistxattr, removexattr,
         lremovexattr, fremovexattr, fadvise64, readahead, pipe2, socketpair, inotify_add_watch, inotify_rm_watch,
         // Containers

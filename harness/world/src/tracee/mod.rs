@@ -14,8 +14,10 @@ use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
+use grudge_linux::disk::MappedId;
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::stat::makedev;
 use nix::unistd::Pid;
 
 use crate::abi::{PeekSignals, SignalInfo};
@@ -255,11 +257,14 @@ impl Tracee {
             let [rights, offset, device, inode, path] = rest.splitn(5, ' ').collect::<Vec<_>>()[..] else {
                 return None;
             };
+            let (major, minor) = device.split_once(':')?;
+
             Some(Mapping {
                 is_shared: rights.ends_with('s'),
-                is_writable: rights.contains('w'),
-                device: device.to_owned(),
-                inode: inode.parse().ok()?,
+                file: MappedId {
+                    device: makedev(hexadecimal(major)?, hexadecimal(minor)?),
+                    inode: inode.parse().ok()?,
+                },
                 offset: hexadecimal(offset)? + part.start - start,
                 length: part.end - part.start,
                 path: path.trim_start().to_owned(),
@@ -282,9 +287,8 @@ pub(crate) const fn signal_bit(signal: i32) -> u64 {
 /// A range of the memory of a process.
 pub(crate) struct Mapping {
     pub is_shared: bool,
-    pub is_writable: bool,
-    device: String,
-    pub inode: u64,
+    /// Its inode is 0 for memory without a file.
+    pub file: MappedId,
     /// Its offset in that file.
     pub offset: u64,
     pub length: u64,
@@ -294,7 +298,7 @@ pub(crate) struct Mapping {
 impl Mapping {
     /// Returns true if both are the same byte of one file, under whichever names.
     pub(crate) fn has_place_of(&self, other: &Mapping) -> bool {
-        (&self.device, self.inode, self.offset) == (&other.device, other.inode, other.offset)
+        (self.file, self.offset) == (other.file, other.offset)
     }
 }
 

@@ -1,7 +1,5 @@
 //! The regular look of each disk at the files that programs change through memory.
 
-use std::path::Path;
-
 use super::World;
 use crate::halt::Halt;
 
@@ -13,12 +11,9 @@ impl World {
         for machine in self.storage.take_due_looks(now) {
             let leaders = self.processes.on(machine).map(|process| self.processes.leader_of(process));
             let mappings = leaders.flat_map(|leader| leader.mappings_in(0..u64::MAX));
+            let files = mappings.filter(|mapping| mapping.is_shared).map(|mapping| mapping.file).collect();
 
             let disk = self.storage.disk(machine);
-            let writable = mappings.filter(|mapping| mapping.is_shared && mapping.is_writable);
-            let files: Vec<_> =
-                writable.filter_map(|mapping| disk.find(Path::new(&mapping.path), mapping.inode)).collect();
-
             let looked = disk.advance_to(now).and_then(|()| disk.look_at_mappings(&files));
             looked.map_err(Halt::at("read a file that a program has mapped"))?;
         }

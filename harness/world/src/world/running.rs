@@ -161,7 +161,7 @@ impl World {
         let tracee = self.processes.thread(id).tracee();
         let address = tracee.registers().map_or(0, |registers| registers.instruction());
 
-        let address = match tracee.mapping_at(address).filter(|mapping| mapping.inode != 0) {
+        let address = match tracee.mapping_at(address).filter(|mapping| mapping.file.inode != 0) {
             Some(mapping) => format!("{}+{:#x}", mapping.path, mapping.offset),
             None => format!("{address:#x}"),
         };

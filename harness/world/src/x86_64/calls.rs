@@ -25,7 +25,7 @@ pub(crate) const FORKS: &[Sysno] = &[Sysno::clone, Sysno::fork, Sysno::vfork];
 /// The calls that the filter lets pass, for the same reasons as the common ones.
 pub(crate) const UNSEEN: &[Sysno] = {
     use Sysno::*;
-    &[getpgrp, arch_prctl, access, chmod, chown, lchown, pipe]
+    &[getpgrp, arch_prctl, chmod, chown, lchown, pipe]
 };
 
 /// Evaluates a call that the common table does not have.
@@ -59,6 +59,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         }
 
         // Files
+        access => Ok(Outcome::Pass),
         open => opening::open(world, call, a.path(), b.int(), c.ulong()),
         creat => opening::open(world, call, a.path(), libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC, b.ulong()),
         stat | lstat => attributes::stat(world, call, Target::At(a.path(), 0), b.pointer()),

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use grudge_run::programs::command::CommandRun;
 use grudge_testbed::store::RunFolder;
 use jiff::{SignedDuration, Timestamp};
 
@@ -42,7 +43,14 @@ impl Retention {
             }
         }
 
+        expired.extend(CommandRun::all_in(store).filter(|run| self.has_expired(run, now)).map(|run| run.folder));
         expired
+    }
+
+    /// The run of a single command counts as valid if that has succeeded.
+    fn has_expired(self, run: &CommandRun, now: Timestamp) -> bool {
+        let max_age = if run.outcome.ending.is_success() { self.valid } else { self.failed };
+        max_age.zip(run.started()).is_some_and(|(max_age, started)| now.duration_since(started) > max_age)
     }
 }
 

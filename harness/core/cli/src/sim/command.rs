@@ -37,6 +37,12 @@ pub(super) fn run(args: &SimArgs) -> Result<Exit, Failure> {
     check_processors(processors)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
 
+    if time.is_some_and(|time| !time.is_positive()) {
+        return Err(Failure::BadArguments(
+            "--time is the time after which the command is killed, and must be above 0".into(),
+        ));
+    }
+
     let time_limit = time.map_or(USUAL_TIME_LIMIT, |time| time.unsigned_abs());
     let mut request =
         CommandRequest::new(args.command.clone(), seed.unwrap_or_else(fresh_seed), time_limit, &args.store)?;
@@ -55,7 +61,10 @@ fn run_once(request: CommandRequest) -> Result<Exit, Failure> {
     store::point_latest(&run.folder).context(store::ADVICE)?;
 
     let code = match &run.outcome.ending {
-        Ending::Halted(reason) => return Err(anyhow::anyhow!("seed {}: {reason}", run.request.seed).into()),
+        Ending::Halted(reason) => {
+            terminal::print_status(&shown(&advice(&run)));
+            return Err(anyhow::anyhow!("seed {}: {reason}", run.request.seed).into());
+        }
         Ending::OutOfTime => OUT_OF_TIME,
         Ending::Interrupted => of_signal(nix::libc::SIGINT),
         Ending::Status(status) => {
@@ -135,7 +144,7 @@ impl Drop for Unkept {
 }
 
 fn summary(run: &CommandRun) -> String {
-    let CommandOutcome { ending, time, limitations, world } = &run.outcome;
+    let CommandOutcome { ending, time, world, .. } = &run.outcome;
     let processors = counted(world.processors as usize, "processor");
 
     let mut lines = vec![
@@ -149,10 +158,20 @@ fn summary(run: &CommandRun) -> String {
     lines.extend(world.difference.iter().map(|difference| format!("warning: {difference}")));
 
     if !ending.is_success() {
-        lines.extend(limitations.iter().chain(&world.slowdown).map(|limitation| format!("warning: {limitation}")));
-
-        let debug = format!("{} debug {}", program::name(), quoted(&store::relative(&run.folder)));
-        lines.push(width::command("look at its last moment", &debug));
+        lines.extend(advice(run));
     }
+    shown(&lines)
+}
+
+/// Returns the lines that help to understand a failure.
+fn advice(run: &CommandRun) -> Vec<String> {
+    let CommandOutcome { limitations, world, .. } = &run.outcome;
+    let warnings = limitations.iter().chain(&world.slowdown).map(|limitation| format!("warning: {limitation}"));
+
+    let debug = format!("{} debug {}", program::name(), quoted(&store::relative(&run.folder)));
+    warnings.chain([width::command("look at its last moment", &debug)]).collect()
+}
+
+fn shown(lines: &[String]) -> String {
     lines.iter().map(|line| escaped(line) + "\n").collect()
 }

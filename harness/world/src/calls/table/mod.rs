@@ -222,6 +222,9 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
             Ok(Outcome::DONE)
         }
 
+        // A loop may wait for a change by these, and has to end its turn.
+        getppid | rt_sigpending | faccessat | faccessat2 => Ok(Outcome::Pass),
+
         // The harness builds containers.
         openat2 | open_tree | move_mount | fsopen | fsconfig | fsmount | mount_setattr if call.is_of_harness => {
             Ok(Outcome::Pass)

@@ -6,33 +6,50 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::Context;
-use grudge_linux::container::{self, Launch, Scratch, StartError, Started};
+use grudge_linux::container::{self, Launch, OutputCopy, Scratch, StartError, Started};
 use grudge_linux::net::address;
 use grudge_linux::simulation::{self, Handicaps, Request};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::Stop;
+use grudge_testbed::store;
 
-use super::{CommandRequest, ENDING, Ending, REQUEST, STDERR, STDOUT, read_json, write_json};
+use super::output::LimitedFile;
+use super::{CommandRequest, ENDING, Ending, STDERR, STDOUT, read_json, write_json};
 use crate::session;
 
 const NODE: &str = "n1";
 
+/// The ends of the pipes to which the command writes.
+struct Streams {
+    stdout: File,
+    stderr: File,
+}
+
 /// Runs the command of a folder as the first program of a world, and writes its ending there.
 pub fn run_in_world(folder: &Path) -> Result<(), Failure> {
     simulation::enter();
-    let request: CommandRequest = read_json(&folder.join(REQUEST))?;
+    let request: CommandRequest = read_json(&folder.join(store::COMMAND))?;
 
     session::on_runtime(tokio::runtime::Builder::new_current_thread(), |stop| async move {
         let scratch = Scratch::new(folder.join("private")).context("cannot mount a folder in memory")?;
         simulation::tell(&Request::Begin).context("cannot begin the run")?;
 
-        let ending = wait(start(&request, folder, &scratch)?, &request, stop).await?;
+        // Pipes, as in a terminal or in CI. A file would be emptied by `echo >/dev/stderr`.
+        let capture = |name| LimitedFile::open(&folder.join(name)).and_then(OutputCopy::begin);
+        let (stdout_copy, stdout) = capture(STDOUT).context("cannot keep the output")?;
+        let (stderr_copy, stderr) = capture(STDERR).context("cannot keep the output")?;
+
+        let started = start(&request, folder, &scratch, Streams { stdout, stderr })?;
+        let ending = wait(started, &request, stop).await?;
+        stdout_copy.finished().await;
+        stderr_copy.finished().await;
+
         simulation::ask::<Handicaps>(&Request::Finish).context("cannot end the run")?;
         Ok(write_json(&folder.join(ENDING), &ending)?)
     })
 }
 
-fn start(request: &CommandRequest, folder: &Path, scratch: &Scratch) -> Result<Started, Failure> {
+fn start(request: &CommandRequest, folder: &Path, scratch: &Scratch, streams: Streams) -> Result<Started, Failure> {
     let prepare = || {
         let home = folder.join("nodes").join(NODE);
         fs::create_dir_all(&home)?;
@@ -48,8 +65,7 @@ fn start(request: &CommandRequest, folder: &Path, scratch: &Scratch) -> Result<S
             ..Launch::default()
         })?;
 
-        let output = |name| File::options().append(true).open(folder.join(name));
-        command.current_dir(home).stdin(Stdio::null()).stdout(output(STDOUT)?).stderr(output(STDERR)?);
+        command.current_dir(home).stdin(Stdio::null()).stdout(streams.stdout).stderr(streams.stderr);
         Ok(command)
     };
 

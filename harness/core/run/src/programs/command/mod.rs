@@ -18,6 +18,7 @@ use anyhow::Context;
 use grudge_linux::container::describe_exit;
 use grudge_reports::WorldRecord;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
 use grudge_testbed::store::{self, SYSTEM_CALLS, WORLD};
 pub use guest::run_in_world;
@@ -36,8 +37,7 @@ const FAMILY: &str = "sim-command";
 /// long ones a thread that falls far behind. A server has the fault `preempt` for this.
 const LONGEST_TURNS: [u32; 4] = [64, 1, 16, 4];
 
-/// The files of a run.
-const REQUEST: &str = "command.json";
+/// The files of a run, beside its request.
 const ENDING: &str = "ending.json";
 const RESULT: &str = "outcome.json";
 const STDOUT: &str = "stdout";
@@ -158,7 +158,7 @@ impl CommandRequest {
     }
 
     fn supervise(&self, folder: &Path, change: impl FnOnce(Order) -> Order) -> Result<Report, Failure> {
-        write_json(&folder.join(REQUEST), self)?;
+        write_json(&folder.join(store::COMMAND), self)?;
         for name in [STDOUT, STDERR] {
             store::write(&folder.join(name), b"")?;
         }
@@ -173,6 +173,8 @@ impl CommandRequest {
     fn outcome(&self, folder: &Path, report: Report) -> anyhow::Result<CommandOutcome> {
         let Report { record: world, halt, last_exit, limitations, .. } = report;
         let ending = match halt {
+            // A command that only computes is not reached by the interruption, and seems to spin.
+            Some(_) if interrupt::requested() => Ending::Interrupted,
             Some(reason) => Ending::Halted(reason),
             None => read_json(&folder.join(ENDING))?,
         };
@@ -190,12 +192,25 @@ impl CommandRequest {
 impl CommandRun {
     /// Returns true if a folder is that of such a run.
     pub fn is_in(folder: &Path) -> bool {
-        folder.join(REQUEST).is_file()
+        folder.join(store::COMMAND).is_file()
     }
 
     pub fn read(folder: &Path) -> Result<CommandRun, Failure> {
-        let request = read_json(&folder.join(REQUEST))?;
+        let request = read_json(&folder.join(store::COMMAND))?;
         Ok(CommandRun { request, outcome: read_json(&folder.join(RESULT))?, folder: folder.to_owned() })
+    }
+
+    /// Returns those in a store that have ended.
+    pub fn all_in(store: &Path) -> impl Iterator<Item = CommandRun> {
+        let entries = fs::read_dir(store.join(FAMILY)).into_iter().flatten().flatten();
+        let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        folders.filter_map(|entry| CommandRun::read(&entry.path()).ok())
+    }
+
+    /// Returns the time at which it was made.
+    pub fn started(&self) -> Option<Timestamp> {
+        let written = fs::metadata(self.folder.join(store::COMMAND)).and_then(|file| file.modified());
+        written.ok()?.try_into().ok()
     }
 
     /// Writes what it has written to the standard streams of this process.

@@ -1,4 +1,4 @@
-//! Shows the output of a simulated command. That goes to files, since a pipe to a reader outside the world would make the
+//! Keeps and shows the output of a simulated command. That goes to files, since a pipe to a reader outside the world would make the
 //! command wait at moments that do not repeat.
 
 use std::fs::File;
@@ -12,6 +12,39 @@ use super::{STDERR, STDOUT};
 
 /// The interval between two looks at the files.
 const INTERVAL: Duration = Duration::from_millis(20);
+
+/// The most that is kept of each stream, so that a command which never stops printing does not fill the disk.
+const KEPT_MEBIBYTES: usize = 64;
+
+/// A file that drops what is written beyond its limit, and then says so.
+pub(super) struct LimitedFile {
+    file: File,
+    /// Absent once something was dropped.
+    room: Option<usize>,
+}
+
+impl LimitedFile {
+    pub(super) fn open(path: &Path) -> io::Result<LimitedFile> {
+        Ok(LimitedFile { file: File::options().append(true).open(path)?, room: Some(KEPT_MEBIBYTES << 20) })
+    }
+}
+
+impl Write for LimitedFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(room) = self.room else { return Ok(bytes.len()) };
+        self.file.write_all(&bytes[..room.min(bytes.len())])?;
+
+        self.room = room.checked_sub(bytes.len());
+        if self.room.is_none() {
+            writeln!(self.file, "\n[the output after the first {KEPT_MEBIBYTES} MiB is left out]")?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
 
 /// A file whose new bytes are copied.
 struct Followed {
