@@ -6,8 +6,8 @@
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
 #                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
-# make other-suites   the tests of CPython, Go and libuv on Linux and in the simulation, as a part of test-long: hours.
-#                  UNITS=usual for those about the operating system: ten minutes. It writes docs/sim-conformance.md
+# make other-suites   the tests of CPython, Go and libuv that are about the operating system, on Linux and in the simulation:
+#                  ten minutes, and a part of test-long. UNITS=all for all their tests. It writes docs/sim-conformance.md
 # make book        the manual as a web site with a search, in target/book, with its links checked
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
@@ -213,7 +213,7 @@ quick: nextest
 
 # An ordinary user must be able to reach this folder, which a checkout in root's home is not.
 SUITES_FOLDER ?= /var/tmp/grudge-suites
-UNITS ?= all
+UNITS ?= usual
 # The source of uvloop has that of libuv, with its tests.
 UVLOOP := uvloop==0.21.0
 .PHONY: other-suites

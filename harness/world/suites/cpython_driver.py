@@ -7,6 +7,7 @@ import importlib
 import os
 import sys
 import unittest
+
 from test import support
 
 

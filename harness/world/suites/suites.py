@@ -33,12 +33,17 @@ class CPython:
     python = "/usr/bin/python3"
 
     # The modules that are about the operating system.
-    usual = """asyncio asyncore builtin concurrent_futures dbm_dumb epoll eintr faulthandler fcntl file fileio fork1 ftplib
-        genericpath glob httplib httpservers imaplib io ioctl largefile logging mailbox mmap multiprocessing_fork openpty os
-        pathlib pipes platform poll popen poplib posix posixpath pty queue resource sched select selectors shutil signal smtplib
-        socket socketserver sqlite3 ssl stat subprocess sys tarfile telnetlib tempfile thread threadedtempfile threading
-        threading_local threadsignals time timeout urllib2_localnet uuid wait3 wait4 wsgiref xmlrpc zipfile""".split()
-    quick = "epoll fcntl mmap os poll posix select stat".split()
+    usual = (
+        "asyncio", "asyncore", "builtin", "concurrent_futures", "dbm_dumb", "epoll", "eintr", "faulthandler", "fcntl",
+        "file", "fileio", "fork1", "ftplib", "genericpath", "glob", "httplib", "httpservers", "imaplib", "io", "ioctl",
+        "largefile", "logging", "mailbox", "mmap", "multiprocessing_fork", "openpty", "os", "pathlib", "pipes",
+        "platform", "poll", "popen", "poplib", "posix", "posixpath", "pty", "queue", "resource", "sched", "select",
+        "selectors", "shutil", "signal", "smtplib", "socket", "socketserver", "sqlite3", "ssl", "stat", "subprocess",
+        "sys", "tarfile", "telnetlib", "tempfile", "thread", "threadedtempfile", "threading", "threading_local",
+        "threadsignals", "time", "timeout", "urllib2_localnet", "uuid", "wait3", "wait4", "wsgiref", "xmlrpc",
+        "zipfile",
+    )
+    quick = ("epoll", "fcntl", "mmap", "os", "poll", "posix", "select", "stat")
 
     def __init__(self, work: Path) -> None:
         self.driver = shutil.copy(HERE / "cpython_driver.py", work)
@@ -70,10 +75,12 @@ class Go:
     name = "go"
     title = "Go"
 
-    usual = """context crypto/rand crypto/tls database/sql internal/poll io io/fs io/ioutil log/syslog net net/http
-        net/http/cgi net/http/httptest net/http/httputil net/rpc net/smtp os os/exec os/signal os/user path/filepath sync
-        sync/atomic syscall time""".split()
-    quick = ["os"]
+    usual = (
+        "context", "crypto/rand", "crypto/tls", "database/sql", "internal/poll", "io", "io/fs", "io/ioutil",
+        "log/syslog", "net", "net/http", "net/http/cgi", "net/http/httptest", "net/http/httputil", "net/rpc",
+        "net/smtp", "os", "os/exec", "os/signal", "os/user", "path/filepath", "sync", "sync/atomic", "syscall", "time",
+    )
+    quick = ("os",)
 
     def __init__(self, work: Path) -> None:
         self.work = work
@@ -104,7 +111,7 @@ class Libuv:
 
     name = "libuv"
     title = "libuv"
-    quick: list[str] = []
+    quick = ()
 
     def __init__(self, work: Path) -> None:
         self.source = work / "libuv"

@@ -755,7 +755,7 @@ def named_pipes():
 
     signal.signal(signal.SIGALRM, lambda *_: os.close(-1))
     signal.setitimer(signal.ITIMER_REAL, 0.05)
-    show("interrupted", lambda: open("pipe"))
+    show("interrupted", lambda: os.open("pipe", os.O_RDONLY))
     show("nobody reads any more", lambda: os.open("pipe", os.O_WRONLY | os.O_NONBLOCK))
 
 
