@@ -58,7 +58,8 @@
 //! - A process that waits to open a named pipe does not follow that to a new name, and a named pipe that all have closed may
 //!   keep its bytes.
 //! - A control message for which the buffer is too short is left out, and not cut.
-//! - On a full disk, a hole in a file can still be written.
+//! - On a full disk, a hole in a file can still be written, and a `sendfile`, `splice` or `copy_file_range` that does not
+//!   fit is refused as a whole.
 //! - A cycle of locks on files is no `EDEADLK`.
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in

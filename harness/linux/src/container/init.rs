@@ -7,6 +7,8 @@ use std::iter;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl;
@@ -25,6 +27,8 @@ const PID_STRIDE: usize = 1_000;
 /// The number of containers after which the ids repeat. The last ones stay below the kernel's default limit of 32,768.
 const PID_CYCLE: usize = 30;
 
+const REAPING_INTERVAL: Duration = Duration::from_millis(5);
+
 /// Runs the commands until the first of them ends. The end of this process kills the others. Writes a report of each
 /// event to `reports`.
 ///
@@ -40,6 +44,8 @@ pub fn run(launch: &Launch, mut reports: File) -> io::Result<()> {
         Ok(Ok((commands, logs))) => {
             write(&mut reports, &InitReport::Started)?;
             let (command, status) = logs.follow_during(|| wait_for_first(&commands))?;
+            wait_for_others(launch.grace);
+
             if let Some(folder) = &launch.synced {
                 rustix::fs::syncfs(File::open(folder)?)?;
             }
@@ -187,6 +193,19 @@ fn wait_for_first(commands: &[i32]) -> io::Result<(usize, i32)> {
         let has_crashed = |status: &WaitStatus| status.terminating_signal().is_some_and(is_crash_signal);
         let crash = ended.iter().map(|(_, status)| *status).find(has_crashed).filter(|_| status.signaled());
         return Ok((index, crash.unwrap_or(status).as_raw()));
+    }
+}
+
+/// Reaps processes until there are none, or until this time is over.
+fn wait_for_others(limit: Duration) {
+    let start = Instant::now();
+
+    while start.elapsed() < limit {
+        match wait(WaitOptions::NOHANG) {
+            Ok(Some(_)) => {}
+            Ok(None) => thread::sleep(REAPING_INTERVAL),
+            Err(_) => break,
+        }
     }
 }
 

@@ -86,6 +86,9 @@ pub struct Launch {
     pub logs: Vec<PathBuf>,
     /// A folder whose file system is synced when the command has ended.
     pub synced: Option<PathBuf>,
+    /// The time that other processes get to end by themselves, after the command has.
+    #[serde(default)]
+    pub grace: Duration,
     /// The number of containers that the node has had before this one.
     pub predecessors: usize,
     /// Set if it has no namespaces, and so shares everything with the machine.

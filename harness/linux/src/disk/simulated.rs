@@ -288,7 +288,7 @@ impl SimulatedDisk {
         length: u64,
         choose: impl FnOnce(Range<u64>) -> u64,
     ) -> Result<u64, Errno> {
-        let allocated = self.state.stat(file.ino)?.st_size.cast_unsigned().next_multiple_of(PAGE);
+        let allocated = self.state.end_of_blocks(&self.state.file(file.handle)?)?;
         let end = match self.filled.insert(file.ino) {
             true => choose(allocated.max(offset)..offset + length) / PAGE * PAGE,
             false => allocated,

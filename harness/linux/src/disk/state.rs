@@ -93,6 +93,8 @@ pub(super) struct DiskState {
     pub(super) defects: DiskDefects,
     /// The time of a simulated world. Such a disk depends on nothing that differs between two runs.
     simulated_time: Option<Instant>,
+    /// The ends of the space that was reserved for files of such a disk (fallocate(2)), by inode.
+    reserved: HashMap<u64, u64>,
 }
 
 type SysResult<T> = Result<T, Errno>;
@@ -136,6 +138,7 @@ impl DiskState {
             own: Owner::own(),
             defects: DiskDefects::default(),
             simulated_time: None,
+            reserved: HashMap::new(),
         })
     }
 
@@ -300,6 +303,7 @@ impl DiskState {
     /// Records that a file or folder was created.
     pub(super) fn note_new(&mut self, ino: u64) {
         self.new.insert(ino);
+        self.reserved.remove(&ino);
     }
 
     /// Creates a new name.
@@ -455,6 +459,11 @@ impl DiskState {
     }
 
     pub(super) fn before_resize(&mut self, open: &OpenFile, length: u64) -> SysResult<()> {
+        // As on ext4, only a truncation that does not lengthen the file gives reserved space back.
+        if self.reserved.contains_key(&open.ino) && length <= self.stat(open.ino)?.st_size.cast_unsigned() {
+            self.reserved.remove(&open.ino);
+        }
+
         let Some(dirty) = self.dirty(open)? else { return Ok(()) };
         dirty.before_resize(length).map_err(|error| errno(&error))
     }
@@ -490,6 +499,11 @@ impl DiskState {
         let new = if mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) { 0 } else { length };
         self.check_write(open, offset, new)?;
 
+        if self.simulated_time.is_some() && new > 0 {
+            let reserved = self.reserved.entry(open.ino).or_default();
+            *reserved = offset.saturating_add(new).max(*reserved);
+        }
+
         // Zeroing a range overwrites durable content, and growing the file sets its length.
         let zeroes = mode.intersects(FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE);
         let end = offset.saturating_add(length);
@@ -513,14 +527,21 @@ impl DiskState {
             return Ok(());
         }
 
-        // Which blocks a real file has differs from run to run, so a simulated one has all up to its end.
         if self.simulated_time.is_some() {
-            let allocated = open.file.metadata().map_err(|error| errno(&error))?.len().next_multiple_of(PAGE);
+            let allocated = self.end_of_blocks(open)?;
             return if length == 0 || offset.saturating_add(length) <= allocated { Ok(()) } else { Err(Errno::ENOSPC) };
         }
 
         let lacking = extents::gaps(&open.file, offset..offset.saturating_add(length), ExtentProperty::Space);
         if lacking.map_err(|error| errno(&error))?.is_empty() { Ok(()) } else { Err(Errno::ENOSPC) }
+    }
+
+    /// Returns the end of the blocks of a simulated file. Which ones the real file has differs from run to run, so it counts
+    /// as having all up to its end, or to the end of what was reserved.
+    pub(super) fn end_of_blocks(&self, open: &OpenFile) -> SysResult<u64> {
+        let size = open.file.metadata().map_err(|error| errno(&error))?.len();
+        let reserved = self.reserved.get(&open.ino).copied().unwrap_or_default();
+        Ok(size.max(reserved).checked_next_multiple_of(PAGE).unwrap_or(u64::MAX))
     }
 
     /// Returns the record of a file that is about to change; none for files that lose nothing.

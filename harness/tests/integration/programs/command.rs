@@ -61,6 +61,12 @@ fn a_command_that_opens_its_output_again_loses_none_of_it() {
 }
 
 #[test]
+fn output_that_is_still_in_a_child_is_not_lost() {
+    let Some(checkout) = with_script("exec > >(tee /tmp/log); echo the result") else { return };
+    assert_has(&checkout.run("sim --seed 1 -- bash script", 0), "the result");
+}
+
+#[test]
 fn output_beyond_the_limit_is_left_out() {
     let Some(checkout) = with_script("dd if=/dev/zero bs=1M count=70 status=none") else { return };
     checkout.run("sim --seed 1 -- sh script", 0);

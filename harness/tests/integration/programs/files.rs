@@ -42,14 +42,25 @@ fn an_msync_finds_a_file_that_has_lost_the_name_of_its_mapping() {
     checkout.run(POWER, 0);
 }
 
-#[test]
-fn a_full_disk_cuts_a_write_short() {
-    let Some(checkout) = slots("journal") else { return };
+/// Returns the output of a run in which the disk is full for a second, and the server is restarted later.
+fn fill_disk(checkout: &Checkout, exit_code: i32) -> String {
     let full = "[[script]]\nwhen = { at = '1s' }\nfault.disk = { targets = 'all', trouble = 'full' }\nhold = '1s'\n";
     let kill = "[[script]]\nwhen = { at = '4s' }\nfault.kill = 'all'\nhold = '100ms'\n";
     checkout.write("test.toml", &format!("system = 'mine.toml'\ntime = '6s'\nkeys = 4\n{full}{kill}"));
 
-    assert_has(&checkout.run("sim test.toml --rate 20 --seed 1", 1), "lost write");
+    checkout.run("sim test.toml --rate 20 --seed 1", exit_code)
+}
+
+#[test]
+fn a_full_disk_cuts_a_write_short() {
+    let Some(checkout) = slots("journal") else { return };
+    assert_has(&fill_disk(&checkout, 1), "lost write");
+}
+
+#[test]
+fn a_full_disk_takes_writes_into_reserved_space() {
+    let Some(checkout) = slots("reserved") else { return };
+    fill_disk(&checkout, 0);
 }
 
 #[test]

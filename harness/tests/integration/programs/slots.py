@@ -6,6 +6,7 @@ no-msync     as `msync` without any sync
 wrong-page   the same, but it always syncs the first page, which has no register
 protected    as `no-msync`, in a mapping that is writable only during each write
 journal      in a file to which it appends, and in which it leaves a write that was cut short
+reserved     the same, in space that it has reserved without lengthening the file
 snapshots    in the newest of two files outside its folder
 """
 
@@ -71,6 +72,10 @@ class Journal:
 
     def __init__(self):
         self.file = os.open(folder / "journal", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        if mode == "reserved":
+            keep_size = 1
+            ctypes.CDLL(None).fallocate(self.file, keep_size, ctypes.c_long(0), ctypes.c_long(8 << 20))
+
         self.values = {}
         while (record := os.read(self.file, self.RECORD)).endswith(b"\n"):
             self.values.update([record.decode().split()[:2]])
@@ -125,5 +130,5 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-store = {"journal": Journal, "snapshots": Snapshots}.get(mode, Mapped)()
+store = {"journal": Journal, "reserved": Journal, "snapshots": Snapshots}.get(mode, Mapped)()
 HTTPServer((sys.argv[1], 8000), Handler).serve_forever()

@@ -9,7 +9,7 @@ use super::arguments::{Replaceable, Timeout};
 use super::processes::{NO_PROCESS, ids_behind};
 use super::{Call, CallResult, Outcome};
 use crate::abi::{Fd, Pointer, Sigaction, SignalSet};
-use crate::descriptor::Kind;
+use crate::descriptor::{Kind, path_of};
 use crate::process::{ProcessId, Processes, ThreadId};
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
@@ -33,6 +33,12 @@ pub(super) fn kill(world: &mut World, call: &mut Call, id: i32, signal: Replacea
 
 /// Handles pidfd_send_signal(2).
 pub(super) fn kill_by_descriptor(world: &mut World, call: &mut Call, pidfd: Fd, signal: Replaceable) -> CallResult {
+    // The folder of a process in `/proc` can stand for it, too.
+    let path = path_of(&call.descriptors.copy(pidfd)?);
+    if let Some(id) = path.to_str().and_then(|path| path.strip_prefix("/proc/")?.parse().ok()) {
+        return kill(world, call, id, signal);
+    }
+
     let depth = world.processes.process(call.process).depth();
     let id = ids_behind(call, pidfd)?.get(depth).copied();
     kill(world, call, id.unwrap_or(NO_PROCESS), signal)

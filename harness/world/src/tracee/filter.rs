@@ -136,9 +136,10 @@ pub(super) fn program() -> Vec<SockFilter> {
     ];
     program.extend(rule(&shares_file, libc::SECCOMP_RET_TRACE));
 
-    let allows_writes =
-        [Field::Is(NUMBER, Sysno::mprotect.id() as u32), Field::Has(argument(2), libc::PROT_WRITE as u32)];
-    program.extend(rule(&allows_writes, libc::SECCOMP_RET_TRACE));
+    for call in [Sysno::mprotect, Sysno::pkey_mprotect] {
+        let allows_writes = [Field::Is(NUMBER, call.id() as u32), Field::Has(argument(2), libc::PROT_WRITE as u32)];
+        program.extend(rule(&allows_writes, libc::SECCOMP_RET_TRACE));
+    }
 
     for (call, command) in UNSEEN_COMMANDS {
         let fields = [Field::Is(NUMBER, call.id() as u32), Field::Is(argument(1), command)];

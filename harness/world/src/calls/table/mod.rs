@@ -180,7 +180,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
 
         // Shared memory
         mmap => mappings::map(world, call, c.int(), e.fd()),
-        mprotect => mappings::allow_writes(&world.processes, &mut world.storage, call, a.buffer(b)),
+        mprotect | pkey_mprotect => mappings::allow_writes(&world.processes, &mut world.storage, call, a.buffer(b)),
         msync => mappings::sync(&mut world.storage, call, a.buffer(b), c.int()),
         shmctl => system_v::control_memory(&world.storage, call, b.int(), c.pointer()),
         semctl => system_v::control_semaphores(&world.storage, call, c.int(), d.pointer()),

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::Context;
 use grudge_linux::container::{self, Launch, OutputCopy, Scratch, StartError, Started};
@@ -18,6 +19,9 @@ use super::{CommandRequest, ENDING, Ending, STDERR, STDOUT, read_json, write_jso
 use crate::session;
 
 const NODE: &str = "n1";
+
+/// The time for the processes that the command leaves behind, such as a `tee` that still has some of its output.
+const GRACE: Duration = Duration::from_millis(100);
 
 /// The ends of the pipes to which the command writes.
 struct Streams {
@@ -61,6 +65,7 @@ fn start(request: &CommandRequest, folder: &Path, scratch: &Scratch, streams: St
             commands: vec![request.words.clone()],
             machine: Some(machine),
             working_folder: Some(request.working_folder.clone()),
+            grace: GRACE,
             simulated_node: Some(0),
             ..Launch::default()
         })?;
