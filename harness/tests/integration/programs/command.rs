@@ -51,7 +51,7 @@ fn a_search_shows_the_first_seed_that_fails_and_that_fails_again() {
 
     let (_, line) = printed.split_once("reproduce: grudge ").expect("it names a command");
     assert_has(&checkout.run(line.lines().next().expect("a line"), 1), "the order is b a");
-    assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "exit_group");
+    assert_has(&checkout.run(&format!("debug {RUN} --calls 1ms"), 0), "write(2, ");
 }
 
 #[test]
