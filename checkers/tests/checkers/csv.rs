@@ -179,7 +179,8 @@ fn damage_is_named_by_line_and_column() {
         (
             &format!("{schema}{row}1,1,0,okay,write,,1,,,\n"),
             1,
-            "line 4, column 4 (type): expected invoke, ok, fail or info, found `okay`",
+            "line 4, column 4 (type): expected invoke, ok, fail or info, found `okay`; a call is `invoke`, and ends as \
+             `ok` if it took effect, as `fail` if it certainly did not, and as `info` if it may have, as after a timeout",
         ),
         (
             &format!("{schema}{row}1,1,0,ok,write,\"a\nb\",\"[1,\",,,\n"),
@@ -194,7 +195,8 @@ fn damage_is_named_by_line_and_column() {
         (
             "process,type,f,value\r\n0,invoke,read,\r\n\r\n0,okay,read,1\r\n",
             1,
-            "line 4, column 2 (type): expected invoke, ok, fail or info, found `okay`",
+            "line 4, column 2 (type): expected invoke, ok, fail or info, found `okay`; a call is `invoke`, and ends as \
+             `ok` if it took effect, as `fail` if it certainly did not, and as `info` if it may have, as after a timeout",
         ),
         (
             "process,type,f,value,note\n0,ok,read,1,\"open\n",

@@ -258,7 +258,8 @@ fn damage_of_edn_is_named_by_line_and_column() {
         (
             format!("{event}{{:type :okay}}"),
             1,
-            "line 3, column 8: type: expected invoke, ok, fail or info, found `okay`",
+            "line 3, column 8: type: expected invoke, ok, fail or info, found `okay`; a call is `invoke`, and ends as \
+             `ok` if it took effect, as `fail` if it certainly did not, and as `info` if it may have, as after a timeout",
         ),
         (
             format!("{event}{{:process 1.5, :type :ok}}"),
@@ -358,7 +359,8 @@ fn damage_of_json_is_named_by_line_and_column() {
         (format!("{event}{{\"process\":0,\"f\":\"read\"}}"), "line 3, column 1: the event has no `type`"),
         (
             format!("{event}{{\"process\":0,\"type\":\"okay\"}}"),
-            "line 3, column 27: type: expected invoke, ok, fail or info, found `okay`",
+            "line 3, column 27: type: expected invoke, ok, fail or info, found `okay`; a call is `invoke`, and ends as \
+             `ok` if it took effect, as `fail` if it certainly did not, and as `info` if it may have, as after a timeout",
         ),
         (format!("[{event}] 1"), "line 3, column 3: expected the end of the file after the history's closing bracket"),
     ];

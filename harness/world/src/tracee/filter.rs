@@ -8,8 +8,8 @@ use syscalls::Sysno;
 use crate::abi::SockFilter;
 use crate::arch::{self, ARCHITECTURE, quick_poll};
 
-/// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files. No
-/// program repeats one of them to wait for another.
+/// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files. One that
+/// programs poll does not belong here, since a thread keeps its turn in all of these.
 #[rustfmt::skip]
 const UNSEEN: &[Sysno] = {
     use Sysno::*;
