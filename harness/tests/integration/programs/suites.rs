@@ -1,4 +1,4 @@
-//! The test suites of other projects, on Linux and in the world. `make test-long` runs all of them.
+//! The test suites of other projects, on Linux and in the world. `make other-suites` runs more of them.
 
 use std::process::Command;
 

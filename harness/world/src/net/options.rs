@@ -185,7 +185,7 @@ fn usual_number(level: i32, name: i32) -> Option<i32> {
         (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
         (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
         (IPPROTO_TCP, libc::TCP_SYNCNT) => 6,
-        (IPPROTO_TCP, libc::TCP_MAXSEG) => 1_448,
+        (IPPROTO_TCP, libc::TCP_MAXSEG) => super::tcp::PACKET_BYTES as i32,
         (IPPROTO_IPV6, libc::IPV6_V6ONLY) => 0,
         _ => return None,
     })

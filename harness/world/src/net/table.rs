@@ -11,8 +11,11 @@ const COLUMNS: &str = "st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout 
 
 /// The states of a socket, with their numbers (net/tcp_states.h).
 #[derive(Clone, Copy)]
-enum State {
+pub(super) enum KernelState {
     Established = 1,
+    SynSent = 2,
+    SynReceived = 3,
+    FinWait = 5,
     Unconnected = 7,
     CloseWait = 8,
     Listen = 10,
@@ -83,13 +86,13 @@ impl Network {
     }
 
     /// Returns the state of a socket that listens, is connected, or takes datagrams.
-    fn listed_state(&self, id: SocketId) -> Option<State> {
+    fn listed_state(&self, id: SocketId) -> Option<KernelState> {
         let socket = self.socket(id);
         match (&socket.role, self.peer_address(id)) {
-            (Role::Listener(_), _) => Some(State::Listen),
-            (Role::Connection(_), Ok(_)) if self.readiness(id) & READ_HANG_UP != 0 => Some(State::CloseWait),
-            (_, Ok(_)) => Some(State::Established),
-            (Role::Mailbox(_), _) => socket.local.map(|_| State::Unconnected),
+            (Role::Listener(_), _) => Some(KernelState::Listen),
+            (Role::Connection(_), Ok(_)) if self.readiness(id) & READ_HANG_UP != 0 => Some(KernelState::CloseWait),
+            (_, Ok(_)) => Some(KernelState::Established),
+            (Role::Mailbox(_), _) => socket.local.map(|_| KernelState::Unconnected),
             _ => None,
         }
     }

@@ -6,27 +6,19 @@ use super::pacing::ACKNOWLEDGEMENT_DELAY;
 use super::{Connection, State};
 use crate::abi::TcpInfo;
 use crate::net::Role;
-
-/// The states of net/tcp_states.h.
-const ESTABLISHED: u8 = 1;
-const SYN_SENT: u8 = 2;
-const SYN_RECEIVED: u8 = 3;
-const FIN_WAIT: u8 = 5;
-const CLOSED: u8 = 7;
-const CLOSE_WAIT: u8 = 8;
-const LISTEN: u8 = 10;
+use crate::net::table::KernelState;
 
 impl Role {
     pub(in crate::net) fn tcp_info(&self) -> TcpInfo {
         match self {
             Role::Connection(connection) => connection.info(),
             Role::Listener(listener) => TcpInfo {
-                state: LISTEN,
+                state: KernelState::Listen as u8,
                 unacknowledged: listener.queue.len() as u32,
                 selectively_acknowledged: listener.backlog as u32,
                 ..TcpInfo::default()
             },
-            Role::Idle | Role::Mailbox(_) => TcpInfo { state: CLOSED, ..TcpInfo::default() },
+            Role::Idle | Role::Mailbox(_) => TcpInfo { state: KernelState::Unconnected as u8, ..TcpInfo::default() },
         }
     }
 }
@@ -34,12 +26,12 @@ impl Role {
 impl Connection {
     fn info(&self) -> TcpInfo {
         let state = match self.state {
-            State::Open if self.input.has_ended() => CLOSE_WAIT,
-            State::Open if self.output.end.is_some() => FIN_WAIT,
-            State::Open => ESTABLISHED,
-            State::Connecting => SYN_SENT,
-            State::Accepting(_) => SYN_RECEIVED,
-            State::Closed => CLOSED,
+            State::Open if self.input.has_ended() => KernelState::CloseWait,
+            State::Open if self.output.end.is_some() => KernelState::FinWait,
+            State::Open => KernelState::Established,
+            State::Connecting => KernelState::SynSent,
+            State::Accepting(_) => KernelState::SynReceived,
+            State::Closed => KernelState::Unconnected,
         };
 
         // No time is zero, although packets take none within a host.
@@ -47,7 +39,7 @@ impl Connection {
         let packet = self.packet_bytes();
 
         TcpInfo {
-            state,
+            state: state as u8,
             retransmissions: self.output.retries as u8,
             timeout: microseconds(self.round_trip.timeout()),
             delay_of_acknowledgements: microseconds(ACKNOWLEDGEMENT_DELAY),

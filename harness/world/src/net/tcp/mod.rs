@@ -25,7 +25,7 @@ use pacing::{ACKNOWLEDGEMENT_DELAY, BufferTuning, CongestionWindow, RoundTrip};
 const MAX_SEGMENT_BYTES: u64 = 64 << 10;
 
 /// The most bytes of one packet on the wire (the MSS): between hosts, and on the loopback.
-const PACKET_BYTES: u64 = 1_448;
+pub(super) const PACKET_BYTES: u64 = 1_448;
 const LOOPBACK_PACKET_BYTES: u64 = 32_768;
 
 /// A socket that listens.
