@@ -105,6 +105,17 @@ pub struct Handicaps {
     pub slowdown: Option<String>,
 }
 
+/// The stretch between two waits of a thread in which it enlarges a loop until the loop takes some time.
+///
+/// It holds for each thread of that name, so a server that calibrates when it starts has one for all its nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Calibration {
+    /// The name of the thread.
+    pub thread: String,
+    /// The number of its waits before the stretch.
+    pub waits: u64,
+}
+
 /// A call before which a thread can be stalled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StallPoint {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use grudge_linux::simulation::Calibration;
+
 /// The settings of a world.
 #[derive(Debug)]
 pub struct Settings {
@@ -22,6 +24,10 @@ pub struct Settings {
     pub folder: PathBuf,
     /// The time after which a thread that makes no call halts the world: simulated time in a cycle, and otherwise CPU time.
     pub spin_limit: Duration,
+    /// Returns true once nobody wants to wait that long. A thread that computes then halts the world soon.
+    pub is_interrupted: fn() -> bool,
+    /// The stretches in which computing takes time, as [earlier runs](crate::Record::calibration) have named them.
+    pub calibrations: Vec<Calibration>,
     /// A file that gets two bytes of the digest after each call.
     pub digests: Option<File>,
     /// That file of an earlier run, with which this one is compared.
@@ -60,6 +66,8 @@ impl Settings {
             epoch: Settings::USUAL_EPOCH,
             folder,
             spin_limit: Duration::from_secs(20),
+            is_interrupted: || false,
+            calibrations: Vec::new(),
             digests: None,
             expected: None,
             trace: None,

@@ -1,6 +1,7 @@
 """The test suites of other projects: how each is found, split into units, started and read."""
 
 import re
+import shlex
 import shutil
 import subprocess
 from dataclasses import dataclass, field
@@ -145,8 +146,57 @@ class Libuv:
         return results
 
 
-Suite = CPython | Go | Libuv
-SUITES = {suite.name: suite for suite in (CPython, Go, Libuv)}
+class Ltp:
+    """The tests of system calls of the Linux Test Project, installed in `ltp` below the folder of work. A unit is one call."""
+
+    name = "ltp"
+    title = "Linux Test Project"
+    quick = ()
+
+    def __init__(self, work: Path) -> None:
+        self.root = work / "ltp"
+        self.version = (self.root / "Version").read_text().split()[0]
+
+        # These provoke defects of the kernel, which may take the machine down. They say nothing about what a call does.
+        attacks = {words[0] for words in self.read_list("cve").values()}
+        self.tests = {test: words for test, words in self.read_list("syscalls").items() if words[0] not in attacks}
+        self.usual = self.all_units()
+
+    def read_list(self, name: str) -> dict[str, list[str]]:
+        """Returns the command of each test in one of the project's lists."""
+        lines = [line.split() for line in (self.root / "runtest" / name).read_text().splitlines()]
+        return {words[0]: words[1:] for words in lines if words and not words[0].startswith("#")}
+
+    @staticmethod
+    def unit_of(test: str) -> str:
+        return re.sub(r"_?\d.*", "", test)
+
+    def all_units(self) -> list[str]:
+        return sorted({self.unit_of(test) for test in self.tests})
+
+    def command(self, unit: str, only: list[str] | None, scratch: Path) -> Command:
+        tests = only or [test for test in self.tests if self.unit_of(test) == unit]
+
+        lines = [f"export LTPROOT={shlex.quote(str(self.root))} TMPDIR=$PWD", 'PATH="$LTPROOT/testcases/bin:$PATH"']
+        for test in tests:
+            lines += [f"echo; echo @@ begin {test}", shlex.join(self.tests[test]), f"status=$?; echo; echo @@ $status {test}"]
+        return Command(["sh", "-c", "\n".join(lines)], scratch)
+
+    def read(self, output: str) -> Results:
+        # A test that lacks something, such as a device or another user, ends with 32.
+        endings = {"0": "pass", "32": "skip"}
+
+        results = Results()
+        for word, test in re.findall(r"^@@ (\w+) (\S+)$", output, re.MULTILINE):
+            if word == "begin":
+                results.running = test
+            else:
+                results.endings[test] = endings.get(word, "fail")
+        return results
+
+
+Suite = CPython | Go | Libuv | Ltp
+SUITES = {suite.name: suite for suite in (CPython, Go, Libuv, Ltp)}
 
 
 def output_of(words: list[str]) -> str:

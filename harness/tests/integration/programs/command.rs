@@ -124,3 +124,15 @@ fn a_system_may_still_follow_two_dashes() {
     let Some(checkout) = Checkout::new("synced") else { return };
     assert_has(&checkout.run("sim --faults none --time 1s --seed 1 -- ./mine.toml", 0), "verdict: valid");
 }
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_command_that_calibrates_a_loop_begins_again_and_repeats() {
+    let script = "import timeit; print('rounds:', timeit.Timer('pass').autorange()[0]); exit(3)";
+    let Some(checkout) = with_script(script) else { return };
+    let printed = checkout.run("sim --seeds 0..1 -- python3 script", 1);
+
+    assert_has(&printed, "the run begins again");
+    assert_has(&printed, "rounds: ");
+    assert_has(&printed, "the same in a second run");
+}

@@ -194,6 +194,14 @@ fn a_small_test_is_confirmed_on_real_processes() {
 }
 
 #[test]
+fn a_finding_is_tried_on_real_processes_although_the_time_is_up() {
+    let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
+    let printed = checkout.run(&format!("{SEARCH} --until-failure --shrink 1ms"), 1);
+
+    assert_has(&printed, "confirmed on real processes");
+}
+
+#[test]
 fn a_search_lists_the_functions_that_a_stripped_program_has_never_entered() {
     let Some(checkout) = Checkout::new("").filter(|_| is_installed("etcd")) else { return };
     let line = "explore etcd --programs --nodes 1 --workload register --faults pause --rate 10 --seed 1";

@@ -8,6 +8,7 @@ use super::{content, network};
 use crate::abi::bytes_of;
 use crate::calls::Call;
 use crate::process::{Process, Thread};
+use crate::tracee::addresses_of;
 use crate::world::World;
 
 /// The memory that every process claims to use, in pages.
@@ -136,8 +137,8 @@ fn usage(pages: u64) -> String {
 /// Makes proc_pid_smaps(5) of the lines of proc_pid_maps(5).
 fn usage_of_mappings(maps: &str) -> String {
     let describe = |line: &str| {
-        let (start, end) = line.split(' ').next()?.split_once('-')?;
-        let bytes = u64::from_str_radix(end, 16).ok()? - u64::from_str_radix(start, 16).ok()?;
+        let addresses = addresses_of(line)?;
+        let bytes = addresses.end - addresses.start;
         Some(format!("{line}\nSize: {:>12} kB\n{}", bytes >> 10, usage(1)))
     };
     maps.lines().filter_map(describe).collect()

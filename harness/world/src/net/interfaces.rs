@@ -7,6 +7,14 @@ use nix::libc;
 
 use crate::abi::{AddressHead, HardwareAddress, Ifreq, Plain, SockaddrIn, bytes_of};
 
+const LOOPBACK_MTU: u32 = 65_536;
+const ETHERNET_MTU: u32 = 1_500;
+
+/// Returns the longest packet to the own host, or to another one. Its length has to fit into 16 bits.
+pub(super) fn path_mtu(is_local: bool) -> u32 {
+    if is_local { LOOPBACK_MTU - 1 } else { ETHERNET_MTU }
+}
+
 pub(crate) struct Interface {
     index: u32,
     name: &'static str,
@@ -53,7 +61,7 @@ impl Interface {
     }
 
     pub(crate) fn mtu(&self) -> u32 {
-        if self.is_loopback() { 65_536 } else { 1_500 }
+        if self.is_loopback() { LOOPBACK_MTU } else { ETHERNET_MTU }
     }
 
     pub(crate) fn hardware_type(&self) -> u16 {

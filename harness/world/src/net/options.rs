@@ -6,6 +6,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
+use super::interfaces::path_mtu;
 use super::{Network, Protocol, Role, SocketId};
 use crate::abi::{Linger, Plain, Timeval, bytes_of, split_value};
 use crate::time;
@@ -256,13 +257,7 @@ impl Network {
             (SOL_SOCKET, libc::SO_ACCEPTCONN) => matches!(socket.role, Role::Listener(_)).into(),
             (SOL_SOCKET, libc::SO_COOKIE | libc::SO_NETNS_COOKIE) => return Some(id.0.to_ne_bytes().to_vec()),
             (IPPROTO_TCP, libc::TCP_INFO) => return Some(bytes_of(&[socket.role.tcp_info()]).to_vec()),
-            (IPPROTO_IP, libc::IP_MTU) | (IPPROTO_IPV6, libc::IPV6_MTU) => {
-                if is_local.ok()? {
-                    65_535
-                } else {
-                    1_500
-                }
-            }
+            (IPPROTO_IP, libc::IP_MTU) | (IPPROTO_IPV6, libc::IPV6_MTU) => path_mtu(is_local.ok()?).cast_signed(),
 
             _ if unusual_length(level, name).is_some() => return socket.options.0.get(&(level, name)).cloned(),
             _ => socket.options.value(level, name).or_else(|| usual_number(level, name))?,

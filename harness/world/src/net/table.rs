@@ -4,7 +4,6 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
 use super::{Family, Network, Protocol, Role, SocketId};
-use crate::descriptor::events::READ_HANG_UP;
 
 /// The last names in the heading, which `lsof` checks.
 const COLUMNS: &str = "st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode";
@@ -90,7 +89,7 @@ impl Network {
         let socket = self.socket(id);
         match (&socket.role, self.peer_address(id)) {
             (Role::Listener(_), _) => Some(KernelState::Listen),
-            (Role::Connection(_), Ok(_)) if self.readiness(id) & READ_HANG_UP != 0 => Some(KernelState::CloseWait),
+            (Role::Connection(connection), Ok(_)) => Some(connection.kernel_state()),
             (_, Ok(_)) => Some(KernelState::Established),
             (Role::Mailbox(_), _) => socket.local.map(|_| KernelState::Unconnected),
             _ => None,

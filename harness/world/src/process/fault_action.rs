@@ -38,7 +38,7 @@ impl Processes {
         let Some(action) = process.fault_action else { return Ok(()) };
 
         let fault = signal_bit(libc::SIGSEGV);
-        if tracee.status()?.signals("SigCgt") & fault != 0 {
+        if tracee.status()?.bits("SigCgt") & fault != 0 {
             return Ok(());
         }
 

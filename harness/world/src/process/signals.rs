@@ -27,8 +27,8 @@ const ERESTARTNOHAND: i64 = 514;
 
 /// Returns the signals that have an effect on a process. An init gets only those that it has a handler for.
 fn effective(status: &Status, is_init: bool) -> u64 {
-    let by_default = if is_init { 0 } else { !HARMLESS & !status.signals("SigIgn") };
-    status.signals("SigCgt") | by_default
+    let by_default = if is_init { 0 } else { !HARMLESS & !status.bits("SigIgn") };
+    status.bits("SigCgt") | by_default
 }
 
 /// What becomes of a thread that is about to get a signal.
@@ -243,7 +243,7 @@ impl Processes {
         }
 
         let status = tracee.status()?;
-        if signal_bit(signal) & (status.signals("SigCgt") | status.signals("SigIgn")) != 0 {
+        if signal_bit(signal) & (status.bits("SigCgt") | status.bits("SigIgn")) != 0 {
             return Ok(Delivery::GoesOn);
         }
 

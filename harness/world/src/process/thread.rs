@@ -220,6 +220,11 @@ impl Thread {
         self.pace.note_trap()
     }
 
+    /// Counts readings of clocks.
+    pub(crate) fn note_readings(&mut self, count: u32) {
+        self.pace.note_readings(count);
+    }
+
     pub(crate) fn defer_signal(&mut self, signal: i32) {
         self.deferred_signal = signal;
     }

@@ -30,6 +30,10 @@ pub(crate) struct Pace {
     idle_calls: u32,
     /// Its emulated instructions and signals since its last call.
     traps: u32,
+    /// Its waits so far.
+    waits: u64,
+    /// Its readings of clocks since the last of them.
+    readings: u32,
 }
 
 impl Pace {
@@ -48,6 +52,12 @@ impl Pace {
 
     pub(crate) fn begin_wait(&mut self) {
         self.busy_calls = 0;
+        self.waits += 1;
+        self.readings = 0;
+    }
+
+    pub(crate) fn note_readings(&mut self, count: u32) {
+        self.readings = self.readings.wrapping_add(count);
     }
 
     /// Counts a call that ends. Returns the time for which the thread has to sleep, if it has to.
@@ -67,6 +77,14 @@ impl Pace {
 
     pub(crate) fn idle_calls(self) -> u32 {
         self.idle_calls
+    }
+
+    pub(crate) fn waits(self) -> u64 {
+        self.waits
+    }
+
+    pub(crate) fn readings(self) -> u32 {
+        self.readings
     }
 }
 

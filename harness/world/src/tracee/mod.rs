@@ -1,6 +1,7 @@
 //! The mechanisms by which a thread is stopped, looked at and changed (ptrace(2)). They know nothing of the world.
 
 mod filter;
+mod mappings;
 mod memory;
 mod processor;
 mod program;
@@ -10,18 +11,16 @@ mod watchdog;
 use std::fs;
 use std::io;
 use std::mem::MaybeUninit;
-use std::ops::Range;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use grudge_linux::disk::MappedId;
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::stat::makedev;
 use nix::unistd::Pid;
 
 use crate::abi::{PeekSignals, SignalInfo};
 use crate::halt::Halt;
+pub(crate) use mappings::{Mapping, addresses_of};
 pub(crate) use processor::Processor;
 pub(crate) use program::{Image, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
@@ -233,45 +232,6 @@ impl Tracee {
     pub(crate) fn status(self) -> Result<Status, Halt> {
         self.proc_file("status").map(Status).map_err(Halt::at("read the status of a thread"))
     }
-
-    /// Returns the part of a mapping that begins at an address.
-    pub(crate) fn mapping_at(self, address: u64) -> Option<Mapping> {
-        self.mappings_in(address..address.saturating_add(1)).pop()
-    }
-
-    /// Returns the parts of mappings that lie in a range of addresses, in their order.
-    pub(crate) fn mappings_in(self, wanted: Range<u64>) -> Vec<Mapping> {
-        let maps = self.proc_file("maps").unwrap_or_default();
-        let hexadecimal = |text| u64::from_str_radix(text, 16).ok();
-
-        let part_of = |line| {
-            let (range, rest) = str::split_once(line, ' ')?;
-            let (start, end) = range.split_once('-')?;
-            let start = hexadecimal(start)?;
-
-            let part = start.max(wanted.start)..hexadecimal(end)?.min(wanted.end);
-            if part.is_empty() {
-                return None;
-            }
-
-            let [rights, offset, device, inode, path] = rest.splitn(5, ' ').collect::<Vec<_>>()[..] else {
-                return None;
-            };
-            let (major, minor) = device.split_once(':')?;
-
-            Some(Mapping {
-                is_shared: rights.ends_with('s'),
-                file: MappedId {
-                    device: makedev(hexadecimal(major)?, hexadecimal(minor)?),
-                    inode: inode.parse().ok()?,
-                },
-                offset: hexadecimal(offset)? + part.start - start,
-                length: part.end - part.start,
-                path: path.trim_start().to_owned(),
-            })
-        };
-        maps.lines().filter_map(part_of).collect()
-    }
 }
 
 // linux/ptrace.h; not every C library has them.
@@ -282,24 +242,6 @@ const PTRACE_SETSIGMASK: u32 = 0x420b;
 /// Returns the set that has only this signal.
 pub(crate) const fn signal_bit(signal: i32) -> u64 {
     1 << ((signal - 1) & 63)
-}
-
-/// A range of the memory of a process.
-pub(crate) struct Mapping {
-    pub is_shared: bool,
-    /// Its inode is 0 for memory without a file.
-    pub file: MappedId,
-    /// Its offset in that file.
-    pub offset: u64,
-    pub length: u64,
-    pub path: String,
-}
-
-impl Mapping {
-    /// Returns true if both are the same byte of one file, under whichever names.
-    pub(crate) fn has_place_of(&self, other: &Mapping) -> bool {
-        (self.file, self.offset) == (other.file, other.offset)
-    }
 }
 
 /// The text of proc_pid_status(5).
@@ -318,11 +260,11 @@ impl Status {
 
     /// Returns true if the thread has the capability with this number (capabilities(7)).
     pub(crate) fn is_capable(&self, capability: u32) -> bool {
-        self.signals("CapEff") >> capability & 1 != 0
+        self.bits("CapEff") >> capability & 1 != 0
     }
 
-    /// Returns a set of signals, such as `SigCgt`.
-    pub(crate) fn signals(&self, name: &str) -> u64 {
+    /// Returns a set of signals or capabilities, such as `SigCgt`.
+    pub(crate) fn bits(&self, name: &str) -> u64 {
         u64::from_str_radix(self.field(name), 16).unwrap_or_default()
     }
 }

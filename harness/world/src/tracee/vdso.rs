@@ -205,10 +205,20 @@ impl Vdso {
         times.limit.store(STEP * (READINGS + further), Ordering::Relaxed);
     }
 
-    /// Returns the time that the readings have taken since then. It is twice what they have seen, so that even a clock
+    /// Makes each reading a system call, until the clocks are set again.
+    pub(crate) fn pass_readings_on(&self) {
+        self.times().limit.store(0, Ordering::Relaxed);
+    }
+
+    /// Returns the number of readings since the clocks were set, unless they are free.
+    pub(crate) fn readings(&self) -> u32 {
+        (self.times().used.load(Ordering::Relaxed) / STEP).min(READINGS + FURTHER_READINGS) as u32
+    }
+
+    /// Returns the time that those readings have taken. It is twice what they have seen, so that even a clock
     /// at half its speed has not gone back at the next reading.
     pub(crate) fn time_taken(&self) -> Duration {
-        Duration::from_nanos(2 * self.times().used.load(Ordering::Relaxed).min(STEP * (READINGS + FURTHER_READINGS)))
+        Duration::from_nanos(2 * STEP) * self.readings()
     }
 }
 

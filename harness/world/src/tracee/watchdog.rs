@@ -22,6 +22,9 @@ const MAX_SLEEPING_TICKS: u32 = 150;
 /// The CPU time after which a thread is first suspected of spinning. It is suspected again whenever that time has doubled.
 const FIRST_SUSPICION: Duration = Duration::from_millis(20);
 
+/// The CPU time that a thread may use between two stops when the user no longer waits.
+const SHORT_LIMIT: Duration = Duration::from_secs(2);
+
 static TICKS: AtomicU64 = AtomicU64::new(0);
 
 /// Interrupts the waits of the calling thread at regular intervals, until it is dropped.
@@ -92,6 +95,10 @@ pub(crate) struct Watchdog {
 impl Watchdog {
     pub(crate) fn new(tracee: Tracee, limit: Duration) -> Watchdog {
         Watchdog { tracee, limit, first: None, last: None, sleeping_ticks: 0, suspected: Duration::ZERO }
+    }
+
+    pub(crate) fn lose_patience(&mut self) {
+        self.limit = self.limit.min(SHORT_LIMIT);
     }
 
     /// Looks at the thread at a tick. Returns true if it is suspected of spinning.

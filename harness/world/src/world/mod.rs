@@ -1,5 +1,6 @@
 //! A world, and its loop. The files of this folder do what takes several of its parts.
 
+mod calibration;
 mod descriptors;
 mod life;
 mod mappings;
@@ -13,6 +14,7 @@ use std::process::{Command, ExitStatus};
 use std::rc::Rc;
 use std::time::Duration;
 
+use grudge_linux::simulation::Calibration;
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
@@ -52,6 +54,7 @@ pub struct World {
     pub(crate) coverage: Coverage,
 
     descriptions: Rc<Descriptions>,
+    calibrations: Vec<Calibration>,
     harness: Harness,
     real: RealMachine,
 }
@@ -70,6 +73,7 @@ struct Harness {
 struct RealMachine {
     traps_cpuid: bool,
     spin_limit: Duration,
+    is_interrupted: fn() -> bool,
     ticker: Ticker,
     processor: Option<Processor>,
 }
@@ -116,10 +120,12 @@ impl World {
             coverage: Coverage::new(settings.records_functions),
             machines,
             descriptions: Rc::default(),
+            calibrations: settings.calibrations,
             harness: Harness::default(),
             real: RealMachine {
                 traps_cpuid: can_trap_cpuid(),
                 spin_limit: settings.spin_limit,
+                is_interrupted: settings.is_interrupted,
                 ticker: Ticker::start().map_err(Halt::at("start a timer"))?,
                 processor: Processor::bind(),
             },

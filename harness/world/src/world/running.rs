@@ -35,7 +35,7 @@ impl World {
             Some(arrival) => (arrival, slept),
             None => (self.run_freely(id, signal)?, Duration::ZERO),
         };
-        self.spend(id, self.processes.process_of(id).image().vdso.time_taken());
+        self.count_readings(id);
 
         match arrival {
             Arrival::At(stop) => Ok(Some(stop)),
@@ -47,6 +47,15 @@ impl World {
                 Ok(None)
             }
         }
+    }
+
+    /// Accounts for the clocks that the running thread has read without a call.
+    fn count_readings(&mut self, id: ThreadId) {
+        let vdso = &self.processes.process_of(id).image().vdso;
+        let readings = vdso.readings();
+
+        self.spend(id, vdso.time_taken());
+        self.processes.thread_mut(id).note_readings(readings);
     }
 
     fn run_freely(&mut self, id: ThreadId, signal: i32) -> Result<Arrival, Halt> {
@@ -112,6 +121,10 @@ impl World {
         let monotonic = self.timeline.read(machine, ClockKind::Monotonic);
         let wall = self.timeline.read(machine, ClockKind::Wall);
         process.image().vdso.show(monotonic, wall, self.machines.is_harness(machine), thread.pace().idle_calls());
+
+        if self.is_calibrating(id) {
+            process.image().vdso.pass_readings_on();
+        }
     }
 
     /// Returns the CPU time that a thread may use between two stops.
@@ -134,6 +147,11 @@ impl World {
                 self.show_clocks(id);
             }
 
+            // The harness has to finish its work also then.
+            if (self.real.is_interrupted)() && !self.is_of_harness(id) {
+                watchdog.lose_patience();
+            }
+
             if watchdog.look().map_err(|stuck| self.give_up(id, stuck))? {
                 return Ok(None);
             }
@@ -141,10 +159,12 @@ impl World {
     }
 
     /// Says why the running thread does not come to its next stop.
-    pub(super) fn give_up(&self, id: ThreadId, stuck: Stuck) -> Halt {
+    pub(super) fn give_up(&mut self, id: ThreadId, stuck: Stuck) -> Halt {
         match stuck {
             Stuck::Sleeping => Halt::Sleeping { place: self.place(id), call: self.name_of_call(id) },
             Stuck::Computing => {
+                self.suspect_calibration(id);
+
                 let tracee = self.processes.thread(id).tracee();
                 tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use nix::libc;
 
-use super::World;
-use crate::arch::{self, CallRegisters};
+use super::{World, calibration};
+use crate::arch::{self, CallRegisters, Emulated};
 use crate::calls::{self, Call, CallError, Outcome};
 use crate::halt::Halt;
 use crate::limitations::Treatment;
@@ -47,6 +47,10 @@ impl World {
 
     fn can_go_on(&self, id: ThreadId) -> bool {
         self.scheduler.is(id, ThreadState::Running) && !self.processes.process_of(id).stands_still()
+    }
+
+    fn is_waiting(&self, id: ThreadId) -> bool {
+        self.scheduler.is(id, ThreadState::Waiting)
     }
 
     fn explain(&self, id: ThreadId, halt: Halt) -> Halt {
@@ -187,9 +191,16 @@ impl World {
         self.streams.end_opening(id);
 
         let was_idle = matches!(outcome, Outcome::Idle(_) | Outcome::Yield);
-        if let Some(sleep) = self.processes.thread_mut(id).end_call(was_idle) {
-            self.count_delay(id, sleep);
-            self.scheduler.suspend(id, Some(call.now + sleep));
+        let sleep = self.processes.thread_mut(id).end_call(was_idle);
+        if self.processes.thread(id).last_call_is_among(calibration::READINGS) {
+            self.note_reading(id);
+        }
+        if self.is_waiting(id) {
+            return;
+        }
+
+        if let Some(sleep) = sleep {
+            self.hold_back(id, sleep);
         } else if matches!(outcome, Outcome::Yield) {
             self.scheduler.end_turn(id);
         }
@@ -215,7 +226,7 @@ impl World {
                 },
             };
 
-            if !self.is_of_harness(id) && self.pauses_after_trap(id) {
+            if !self.is_of_harness(id) && (self.is_waiting(id) || self.pauses_after_trap(id)) {
                 self.processes.thread_mut(id).defer_signal(signal);
                 return Ok(());
             }
@@ -227,20 +238,30 @@ impl World {
     fn pauses_after_trap(&mut self, id: ThreadId) -> bool {
         let Some(sleep) = self.processes.thread_mut(id).note_trap() else { return false };
 
-        self.count_delay(id, sleep);
-        self.scheduler.suspend(id, Some(self.timeline.now() + sleep));
+        self.hold_back(id, sleep);
         true
     }
 
+    /// Lets the running thread lose some time, while the others go on.
+    pub(super) fn hold_back(&mut self, id: ThreadId, delay: Duration) {
+        self.count_delay(id, delay);
+        self.scheduler.suspend(id, Some(self.timeline.now() + delay));
+    }
+
+    /// Returns false if the thread has faulted for a reason of its own. One that calibrates may have left the processor.
     fn emulate_instruction(&mut self, id: ThreadId) -> Result<bool, Halt> {
         let tracee = self.processes.thread(id).tracee();
         let now = self.timeline.read(self.processes.machine_of(id), ClockKind::Monotonic);
-        let Some(registers) = arch::emulate(tracee, tracee.registers()?, now) else { return Ok(false) };
+        let mut registers = tracee.registers()?;
+        let Some(instruction) = arch::emulate(tracee, &mut registers, now) else { return Ok(false) };
 
         tracee.set_registers(&registers)?;
         if !self.is_of_harness(id) {
             self.processes.restore_fault_action(id)?;
             self.spend(id, CALL_TIME);
+        }
+        if instruction == Emulated::Counter {
+            self.note_reading(id);
         }
         Ok(true)
     }

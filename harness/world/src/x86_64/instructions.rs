@@ -53,8 +53,15 @@ impl CounterRead {
     }
 }
 
-/// Executes the instruction at which a thread has faulted, if it is one of these. Returns its new registers.
-pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -> Option<Registers> {
+/// What an instruction has asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Emulated {
+    Identity,
+    Counter,
+}
+
+/// Executes the instruction at which a thread with these registers has faulted, if it is one of these.
+pub(crate) fn emulate(tracee: Tracee, registers: &mut Registers, now: Duration) -> Option<Emulated> {
     const CPUID: [u8; 2] = [0x0f, 0xa2];
 
     let code: [u8; 3] = tracee.read_mapped(registers.rip);
@@ -62,7 +69,7 @@ pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -
         let answer = identify(registers.rax as u32, registers.rcx as u32);
         [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);
         registers.rip += CPUID.len() as u64;
-        return Some(registers);
+        return Some(Emulated::Identity);
     }
 
     let read = CounterRead::decode(|offset| code[offset])?;
@@ -74,7 +81,7 @@ pub(crate) fn emulate(tracee: Tracee, mut registers: Registers, now: Duration) -
         registers.rcx = 0;
     }
     registers.rip += read.length();
-    Some(registers)
+    Some(Emulated::Counter)
 }
 
 /// Answers `cpuid` as the processor does, but without the number of its core and without what would not repeat

@@ -15,7 +15,7 @@ pub(crate) mod vdso;
 
 pub(crate) use counter::{DeniedCounter, deny_counter};
 pub use instructions::can_trap_cpuid;
-pub(crate) use instructions::{TRAP_CPUID, emulate};
+pub(crate) use instructions::{Emulated, TRAP_CPUID, emulate};
 pub(crate) use layouts::{EpollEvent, processor_info};
 pub(crate) use registers::{CallRegisters, Registers};
 

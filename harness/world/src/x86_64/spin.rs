@@ -61,9 +61,9 @@ type Finding = Option<Arrival>;
 /// step delivers a pending SIGTRAP and forgets that it was ignored.
 pub(crate) fn can_examine(tracee: Tracee) -> Result<bool, Halt> {
     let status = tracee.status()?;
-    let pending = status.signals("SigPnd") | status.signals("ShdPnd");
+    let pending = status.bits("SigPnd") | status.bits("ShdPnd");
     let trap = signal_bit(libc::SIGTRAP);
-    Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.signals("SigIgn") & trap == 0)
+    Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.bits("SigIgn") & trap == 0)
 }
 
 /// Waits until a thread takes the SIGSTOP that it was sent. Returns another stop that comes first; the SIGSTOP then follows it.

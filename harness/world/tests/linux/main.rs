@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::process::Command;
 use std::time::Duration;
 
+use grudge_linux::simulation::Calibration;
 use grudge_world::{End, Halt, Settings, World, name_limitations};
 
 const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py");
@@ -25,6 +26,11 @@ fn python() -> String {
 
 /// Runs Python with these arguments in a world.
 fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
+    simulate_with(seed, arguments, &mut Vec::new())
+}
+
+/// Does the same with these calibrations, and adds the one at which the world halts.
+fn simulate_with(seed: u64, arguments: &[&str], calibrations: &mut Vec<Calibration>) -> Result<Output, Halt> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = tempfile::NamedTempFile::new().expect("a temporary file");
 
@@ -33,11 +39,20 @@ fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
     command.arg(python()).arg("-B").args(arguments).current_dir(&folder);
     command.stdout(File::create(&output).expect("it exists"));
 
-    let settings = Settings { spin_limit: Duration::from_secs(2), ..Settings::new(seed, 1, folder.path().to_owned()) };
+    let settings = Settings {
+        spin_limit: Duration::from_secs(2),
+        calibrations: calibrations.clone(),
+        ..Settings::new(seed, 1, folder.path().to_owned())
+    };
     let mut world = World::start(settings, &mut command)?;
     let status = loop {
-        if let End::Exited(status) = world.run()? {
-            break status;
+        match world.run() {
+            Ok(End::Exited(status)) => break status,
+            Ok(_) => {}
+            Err(halt) => {
+                calibrations.extend(world.record()?.calibration);
+                return Err(halt);
+            }
         }
     };
 
@@ -139,6 +154,37 @@ fn a_loop_without_a_call_halts_the_world_and_is_named() {
 fn a_loop_that_counts_halts_the_world_and_is_named() {
     let halt = simulate(0, &["-c", "import itertools; sum(itertools.count())"]).expect_err("it never ends");
     assert!(matches!(&halt, Halt::Spinning { .. }), "{halt}");
+}
+
+/// Runs a program that enlarges a loop until it takes half a second by a clock of the module `time`, and talks meanwhile.
+fn calibrate_by(clock: &str) {
+    let program = format!(
+        "
+import time
+rounds = 1
+while True:
+    print(rounds, flush=True)
+    start = time.{clock}()
+    sum(range(rounds))
+    if time.{clock}() - start > 0.5: break
+    rounds *= 3"
+    );
+
+    let mut calibrations = Vec::new();
+    let mut run = || simulate_with(0, &["-c", &program], &mut calibrations);
+
+    run().expect_err("computing takes no time");
+    assert_eq!(run().expect("it takes time now"), run().expect("it still does"));
+}
+
+#[test]
+fn a_loop_that_grows_until_it_takes_some_time_ends_in_a_second_world() {
+    calibrate_by("monotonic");
+}
+
+#[test]
+fn a_loop_that_grows_until_it_takes_some_cpu_time_ends_in_a_second_world() {
+    calibrate_by("process_time");
 }
 
 #[test]

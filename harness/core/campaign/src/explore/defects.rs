@@ -39,6 +39,9 @@ pub(crate) struct Defect {
     pub(super) signs: Vec<Sign>,
     /// The smallest test that shows it, if one was found in time.
     pub(super) small: Option<SmallTest>,
+    /// The runs of its first test on real processes, if it is one of simulated programs and has no small test.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) real_tries: Option<Tries>,
 }
 
 /// One way in which a defect has shown.
@@ -71,7 +74,7 @@ pub(super) struct SmallTest {
     /// The first difference between two simulations of it, which should have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) difference: Option<String>,
-    /// Its runs on real processes, if it is one of simulated programs and there was time.
+    /// Its runs on real processes, if it is one of simulated programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) real_tries: Option<Tries>,
     #[serde(skip)]
@@ -116,7 +119,14 @@ pub(super) fn of(
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
         let small = if share.is_zero() { None } else { SmallTest::find(&discovery, lab, share, &file, folder)? };
-        defects.push(Defect { signs: vec![sign], small });
+
+        // A user who has granted no time for the findings wants the report at once.
+        let is_to_be_tried = small.is_none() && settings.shrink != Some(Duration::ZERO);
+        let real_lab = real_runs::lab_for(&discovery.spec, lab).filter(|_| is_to_be_tried);
+        let real_tries =
+            real_lab.and_then(|mut it| real_runs::of(&discovery.spec, discovery.symptom(), &mut it, budget));
+
+        defects.push(Defect { signs: vec![sign], small, real_tries });
     }
 
     Ok(defects)
@@ -216,8 +226,7 @@ impl SmallTest {
         let FinishedRun { folder, results, .. } = small.keep_run(store)?;
         let difference = results.environment.world.and_then(|world| world.difference);
 
-        let has_real_faults = spec.script.iter().all(|step| step.fault.kind().about().on_processes);
-        let real_lab = if has_real_faults { lab.real_counterpart() } else { None };
+        let real_lab = real_runs::lab_for(&spec, lab);
         let has_real_counterpart = real_lab.is_some();
         let real_tries = real_lab.and_then(|mut real_lab| real_runs::of(&spec, symptom, &mut real_lab, budget));
 

@@ -1,4 +1,4 @@
-//! Tries the small test of simulated programs on real processes.
+//! Tries the findings of simulated programs on real processes.
 
 use grudge_lab::{Budget, Lab};
 use grudge_reports::explanation::Tries;
@@ -11,12 +11,20 @@ use crate::symptom::Symptom;
 /// The runs of a test. They take place side by side, as far as the machine carries them.
 const TRIES: u32 = 3;
 
-/// Returns how often a test shows its symptom in a lab of real processes; none if no run was checked in the time.
+/// Returns a lab of real processes for a simulated test, if that is one of programs and needs no simulated fault.
+pub(super) fn lab_for(test: &TestSpec, simulation: &Lab) -> Option<Lab> {
+    let has_real_faults = test.script.iter().all(|step| step.fault.kind().about().on_processes);
+    simulation.real_counterpart().filter(|_| has_real_faults)
+}
+
+/// Returns how often a test shows its symptom in a lab of real processes; none if no run was checked.
+///
+/// The first run takes place however little time is left, since a reader wants to know whether the simulation is to blame.
 pub(super) fn of(test: &TestSpec, symptom: &Symptom, lab: &mut Lab, budget: Budget) -> Option<Tries> {
     let goal = &Goal::Symptom(symptom.clone());
 
     let test = adapted(TestSpec { record_files: false, ..test.clone() });
-    match Attempts::new(lab, goal, Seeds::Near { tries: TRIES }, budget).run_one(&test) {
+    match Attempts::new(lab, goal, Seeds::Near { tries: TRIES }, budget.with_first_run()).run_one(&test) {
         Ok(outcome) => Some(outcome.checked_tries()).filter(|tries| tries.runs > 0),
         Err(failure) => {
             tracing::warn!("{symptom} could not be tried on real processes: {failure}");

@@ -102,7 +102,7 @@ impl SearchReport {
 
     /// Returns the folder of the run that shows the first defect best.
     pub fn first_failure(&self) -> Option<&Path> {
-        let Defect { signs, small } = self.defects.first()?;
+        let Defect { signs, small, .. } = self.defects.first()?;
         Some(Path::new(small.as_ref().map_or(&signs[0].run, |small| &small.run)))
     }
 

@@ -167,7 +167,7 @@ impl SearchReport {
         self.missed_election.map(|missed| format!("warning: {missed}")).into_iter().chain(of_runs)
     }
 
-    fn defect(&self, number: usize, Defect { signs, small }: &Defect) -> Vec<String> {
+    fn defect(&self, number: usize, Defect { signs, small, real_tries }: &Defect) -> Vec<String> {
         let first = &signs[0];
         let runs: u64 = signs.iter().map(|sign| sign.runs).sum();
         let mut lines = vec![
@@ -200,6 +200,7 @@ impl SearchReport {
         let shrink = |run: &str| format!("{} shrink {}{real}", program::name(), quoted(run));
 
         let Some(small) = small else {
+            lines.extend(real_tries.map(|tries| format!("  {}", confirmation(tries))));
             lines.push(width::command("  it has no small test yet; try", &shrink(&first.run)));
             if number > 1 {
                 lines.push("  it may be a further sign of an earlier defect".to_owned());
@@ -257,7 +258,7 @@ pub(super) fn outline(spec: &TestSpec, reliability: Reliability, tries: Tries, r
     lines
 }
 
-/// Says whether a small test of simulated programs has also failed on real processes.
+/// Says whether a test of simulated programs has also failed on real processes.
 pub(super) fn confirmation(tries: Tries) -> String {
     match tries.failed {
         0 => format!("not confirmed on real processes, whose timing differs: it has failed in {tries} runs"),

@@ -17,6 +17,7 @@
 //! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
 //! holds its call while other threads run for 3 ms.
 
+mod calibration;
 pub mod command;
 mod environment;
 mod inputs;
@@ -169,9 +170,9 @@ fn run_order(
     let order = change(Order::of(&folder, spec, &system));
     let report = match on_time {
         Some(on_time) => {
-            progress::watch(&folder.history(), on_time, || supervise(&order, environment::of(&system), stop))?
+            progress::watch(&folder.history(), on_time, || supervise(&order, &environment::of(&system), stop))?
         }
-        None => supervise(&order, environment::of(&system), stop)?,
+        None => supervise(&order, &environment::of(&system), stop)?,
     };
 
     let mut results = results_of(spec, &folder, started, report)?;
@@ -336,12 +337,8 @@ impl<'a> Repetition<'a> {
     }
 
     fn run(&self, change: impl FnOnce(Order) -> Order) -> Result<Report, Failure> {
-        let expected = world_file(self.recorded, DIGESTS).canonicalize().ok();
-        supervise(
-            &change(Order { expected, ..Order::of(&self.folder, self.spec, &self.system) }),
-            environment::of(&self.system),
-            &Stop::never(),
-        )
+        let order = Order::of(&self.folder, self.spec, &self.system).repeating(self.recorded.path());
+        supervise(&change(order), &environment::of(&self.system), &Stop::never())
     }
 
     /// Describes the first point at which this run has left the recorded one, and the inputs that may be the reason.
@@ -374,8 +371,13 @@ fn other_reason(record: &WorldRecord) -> String {
     format!("their files are the same, so {suspect}")
 }
 
+/// Carries out an order, and returns the report of its last world.
+fn supervise(order: &Order, variables: &Variables, stop: &Stop) -> Result<Report, Failure> {
+    calibration::carry_out(order, |order| run_supervisor(order, variables, stop))
+}
+
 /// Runs a supervisor to its end, and returns its report.
-fn supervise(order: &Order, variables: Variables, stop: &Stop) -> Result<Report, Failure> {
+fn run_supervisor(order: &Order, variables: &Variables, stop: &Stop) -> Result<Report, Failure> {
     let advice = || format!("cannot write in {}: {}", order.folder.display(), store::ADVICE);
     let world = order.folder.join(WORLD);
     fs::create_dir_all(&world).with_context(advice)?;
@@ -383,7 +385,7 @@ fn supervise(order: &Order, variables: Variables, stop: &Stop) -> Result<Report,
 
     let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
     command.arg("world").arg(serde_json::to_string(order).context("the run's path is not UTF-8")?);
-    command.env_clear().envs(variables);
+    command.env_clear().envs(variables.clone());
 
     // A debugger needs the terminal. Otherwise Ctrl-C shall reach the supervisor only once, from here.
     if order.inspection.is_none() {

@@ -39,7 +39,7 @@ pub fn run_in_world(folder: &Path) -> Result<(), Failure> {
         simulation::tell(&Request::Begin).context("cannot begin the run")?;
 
         // Pipes, as in a terminal or in CI. A file would be emptied by `echo >/dev/stderr`.
-        let capture = |name| LimitedFile::open(&folder.join(name)).and_then(OutputCopy::begin);
+        let capture = |name| LimitedFile::create(&folder.join(name)).and_then(OutputCopy::begin);
         let (stdout_copy, stdout) = capture(STDOUT).context("cannot keep the output")?;
         let (stderr_copy, stderr) = capture(STDERR).context("cannot keep the output")?;
 

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::order::{Inspection, Order, Report};
-use super::{DIGESTS, SCRATCH_PREFIX, check_built, difference, environment, result_of_inspection, supervise};
+use super::{SCRATCH_PREFIX, check_built, difference, environment, result_of_inspection, supervise};
 use crate::scratch::Scratch;
 
 /// The folder in a store that has all such runs.
@@ -159,15 +159,12 @@ impl CommandRequest {
 
     fn supervise(&self, folder: &Path, change: impl FnOnce(Order) -> Order) -> Result<Report, Failure> {
         write_json(&folder.join(store::COMMAND), self)?;
-        for name in [STDOUT, STDERR] {
-            store::write(&folder.join(name), b"")?;
-        }
 
         let hidden = Some(self.family.clone());
         let longest_turn = Some(LONGEST_TURNS[self.seed as usize % LONGEST_TURNS.len()]);
         let order = Order { processors: self.processors, longest_turn, hidden, ..Order::new(folder, self.seed, 1) };
         let variables = self.variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
-        supervise(&change(order), variables, &Stop::never())
+        supervise(&change(order), &variables, &Stop::never())
     }
 
     fn outcome(&self, folder: &Path, report: Report) -> anyhow::Result<CommandOutcome> {
@@ -248,8 +245,7 @@ impl CommandRun {
         let folder = Scratch::create(&self.folder, SCRATCH_PREFIX);
         let folder = folder.with_context(|| format!("cannot write in {}", self.folder.display()))?;
 
-        let expected = self.folder.join(WORLD).join(DIGESTS).canonicalize().ok();
-        let report = self.request.supervise(folder.path(), |order| change(Order { expected, ..order }))?;
+        let report = self.request.supervise(folder.path(), |order| change(order.repeating(&self.folder)))?;
 
         let difference = difference(&self.folder, Some(&self.outcome.world), folder.path(), &report);
         Ok(Repetition { report, difference, folder })

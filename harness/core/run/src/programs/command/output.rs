@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
@@ -24,8 +25,8 @@ pub(super) struct LimitedFile {
 }
 
 impl LimitedFile {
-    pub(super) fn open(path: &Path) -> io::Result<LimitedFile> {
-        Ok(LimitedFile { file: File::options().append(true).open(path)?, room: Some(KEPT_MEBIBYTES << 20) })
+    pub(super) fn create(path: &Path) -> io::Result<LimitedFile> {
+        Ok(LimitedFile { file: File::create(path)?, room: Some(KEPT_MEBIBYTES << 20) })
     }
 }
 
@@ -56,7 +57,9 @@ struct Followed {
 impl Followed {
     /// Ignores errors: a reader who has left does not end the run.
     fn copy_to(&mut self, mut stream: impl Write) {
-        self.file = self.file.take().or_else(|| File::open(&self.path).ok());
+        // A run that begins again has new files.
+        let is_there = |file: &File| file.metadata().is_ok_and(|metadata| metadata.nlink() > 0);
+        self.file = self.file.take().filter(is_there).or_else(|| File::open(&self.path).ok());
 
         if let Some(file) = &mut self.file {
             let _ = io::copy(file, &mut stream).and_then(|_| stream.flush());

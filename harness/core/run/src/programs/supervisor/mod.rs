@@ -69,6 +69,8 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
         records_functions: order.records_functions,
         processors: order.processors,
+        calibrations: order.calibrations.clone(),
+        is_interrupted: interrupt::requested,
         longest_turn: order.longest_turn.unwrap_or(Settings::USUAL_TURN),
         ..Settings::new(order.seed, order.nodes, folder.into())
     };
@@ -114,6 +116,9 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
             Some("the run was given up, since its programs were so busy that its time hardly passed".to_owned())
         }
         Ok(_) => None,
+        Err(Halt::Spinning { place, .. }) if interrupt::requested() => {
+            Some(format!("the run was interrupted while {place} was computing"))
+        }
         Err(halt @ Halt::Failed { .. }) => return Err(anyhow!("{halt}").into()),
         Err(halt) => Some(halt.to_string()),
     };
@@ -123,14 +128,16 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
     let early_end = match end {
         Ok(Some(_)) => None,
         Ok(None) => Some(EarlyEnd::GivenUp),
+        Err(Halt::Spinning { .. }) if interrupt::requested() => Some(EarlyEnd::GivenUp),
         Err(Halt::Spinning { .. }) => Some(EarlyEnd::Spin),
         Err(_) => Some(EarlyEnd::Limit),
     };
 
+    let calibration = record.calibration.clone().filter(|_| !interrupt::requested());
     let last_exit = record.last_exit;
     let limitations = name_limitations(&record.limitations);
     let record = WorldRecord { early_end, ..summary(&record) };
-    let report = Report { record, halt, last_exit, limitations, divergence, tool_has_succeeded };
+    let report = Report { record, halt, calibration, last_exit, limitations, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
 }

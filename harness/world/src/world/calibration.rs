@@ -1,0 +1,57 @@
+//! Loops that a program enlarges until they take some time, as benchmarks and functions that hash passwords do.
+//!
+//! Computing takes no time, so such a loop grows until the world halts. No measure of its work would repeat: real time does
+//! not, and most virtual machines have no counter of instructions. But the stretch in which the thread has halted does
+//! repeat. So the [record](crate::Record::calibration) names it, and a second world can be
+//! [told](crate::Settings::calibrations) to let time pass there, more of it after each reading of a clock.
+
+use std::time::Duration;
+
+use grudge_linux::simulation::Calibration;
+use syscalls::Sysno;
+
+use super::World;
+use crate::process::ThreadId;
+
+/// The calls by which a program can tell how long its loop has taken.
+pub(super) const READINGS: &[Sysno] = &[Sysno::clock_gettime, Sysno::gettimeofday, Sysno::getrusage, Sysno::times];
+
+/// The readings around one round of a loop, and the one before the next round.
+const FEWEST_READINGS: u32 = 3;
+
+/// The time that passes after a reading is doubled each time, from 0.1 ms up to 6.6 s, and then begins anew. The period is
+/// odd, so that the longest time comes in turns within a round and between two.
+const SHORTEST_TIME: Duration = Duration::from_micros(100);
+const PERIOD: u32 = 17;
+
+impl World {
+    /// Returns true if time passes between the readings of a thread.
+    pub(super) fn is_calibrating(&self, id: ThreadId) -> bool {
+        let thread = self.processes.thread(id);
+        let is_now = |it: &Calibration| it.waits == thread.pace().waits() && it.thread == thread.tracee().name();
+        self.calibrations.iter().any(is_now)
+    }
+
+    /// Counts a reading that the world has answered. A thread that calibrates then leaves the processor for some time.
+    pub(super) fn note_reading(&mut self, id: ThreadId) {
+        let earlier = self.processes.thread(id).pace().readings();
+        self.processes.thread_mut(id).note_readings(1);
+
+        if self.is_calibrating(id) {
+            let time = SHORTEST_TIME * (1 << (earlier % PERIOD));
+            self.processes.charge(id, time);
+            self.hold_back(id, time);
+        }
+    }
+
+    /// Records the stretch of a thread that has computed beyond its limit, if time that passes there might end its loop.
+    pub(super) fn suspect_calibration(&mut self, id: ThreadId) {
+        let thread = self.processes.thread(id);
+        let readings = thread.pace().readings().saturating_add(self.processes.process_of(id).image().vdso.readings());
+
+        if readings >= FEWEST_READINGS && !self.is_calibrating(id) {
+            let calibration = Calibration { thread: thread.tracee().name(), waits: thread.pace().waits() };
+            self.recorder.note_calibration(calibration);
+        }
+    }
+}
