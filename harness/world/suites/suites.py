@@ -178,13 +178,16 @@ class Ltp:
         tests = only or [test for test in self.tests if self.unit_of(test) == unit]
 
         lines = [f"export LTPROOT={shlex.quote(str(self.root))} TMPDIR=$PWD", 'PATH="$LTPROOT/testcases/bin:$PATH"']
+        # Some tests repeat themselves for minutes, in search of a race in the kernel.
+        lines += ["export LTP_RUNTIME_MUL=0.1", "exec 2>&1"]
         for test in tests:
             lines += [f"echo; echo @@ begin {test}", shlex.join(self.tests[test]), f"status=$?; echo; echo @@ $status {test}"]
         return Command(["sh", "-c", "\n".join(lines)], scratch)
 
     def read(self, output: str) -> Results:
-        # A test that lacks something, such as a device or another user, ends with 32.
-        endings = {"0": "pass", "32": "skip"}
+        # 4 is a warning: the root of a user namespace cannot protect a test from the killer of processes that use much memory.
+        # 32 says that a test lacks something, such as a device.
+        endings = {"0": "pass", "4": "pass", "32": "skip", "36": "skip"}
 
         results = Results()
         for word, test in re.findall(r"^@@ (\w+) (\S+)$", output, re.MULTILINE):

@@ -6,6 +6,7 @@ use nix::libc;
 use super::arguments::Replaceable;
 use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{ChildStatus, Fd, Pointer, Rusage};
+use crate::descriptor::Kind;
 use crate::process::{Death, Processes};
 use crate::wait::{Source, Wait};
 use crate::world::World;
@@ -94,7 +95,14 @@ pub(super) fn wait_by_id(
         }
         _ => id.wrapping_neg(),
     };
-    wait(world, call, children, options, Report::Info(info), usage)
+
+    let is_nonblocking = kind == libc::P_PIDFD
+        && matches!(&world.description(call, Fd(id))?.kind, Kind::Stream(stream) if stream.is_nonblocking());
+
+    match wait(world, call, children, options, Report::Info(info), usage)? {
+        Outcome::Wait(_) if is_nonblocking => Ok(Outcome::idle_error(Errno::EAGAIN)),
+        outcome => Ok(outcome),
+    }
 }
 
 /// Asks the kernel without waiting, and again after the end of each child. `children` is as for kill(2).

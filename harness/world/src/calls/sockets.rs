@@ -233,7 +233,9 @@ pub(super) fn accept(world: &mut World, call: &mut Call, descriptor: Fd, peer_ro
     let network = &mut world.network;
     let listener = match &description.kind {
         Kind::Socket(socket) => *socket,
-        Kind::Stream(stream) if stream.readiness() & (events::READABLE | events::ALWAYS) == 0 => {
+        Kind::Stream(stream)
+            if stream.is_listening() && stream.readiness() & (events::READABLE | events::ALWAYS) == 0 =>
+        {
             return Ok(await_ready(network, call, &description, 0, events::READABLE));
         }
         _ => return Ok(Outcome::Pass),

@@ -92,6 +92,10 @@ impl Stream {
         rustix::io::ioctl_fionread(&self.copy).unwrap_or_default() as usize
     }
 
+    pub(crate) fn is_listening(&self) -> bool {
+        getsockopt(&self.copy, sockopt::AcceptConn) == Ok(true)
+    }
+
     pub(crate) fn passes_credentials(&self) -> bool {
         getsockopt(&self.copy, sockopt::PassCred) == Ok(true)
     }

@@ -47,7 +47,7 @@ pub(super) fn file_of_machine(machines: &mut Machines, call: &Call, path: &str, 
         "/proc/partitions" => "major minor  #blocks  name\n\n 254        0  134217728 vda\n".to_owned(),
         "/proc/swaps" => "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".to_owned(),
         "/proc/cgroups" => "#subsys_name\thierarchy\tnum_cgroups\tenabled\n".to_owned(),
-        "/proc/version" | "/proc/filesystems" | "/proc/cmdline" => return None,
+        "/proc/version" | "/proc/filesystems" | "/proc/cmdline" | "/proc/config.gz" => return None,
         _ if path.starts_with("/proc/sys/") => return None,
         _ => String::new(),
     })

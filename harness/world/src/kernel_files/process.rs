@@ -8,6 +8,7 @@ use super::{content, network};
 use crate::abi::bytes_of;
 use crate::calls::Call;
 use crate::process::{Process, Thread};
+use crate::scheduler::ThreadState;
 use crate::tracee::addresses_of;
 use crate::world::World;
 
@@ -15,7 +16,7 @@ use crate::world::World;
 const RESIDENT_PAGES: u64 = 4_096;
 
 /// The files and folders of a process that the kernel fills as it should.
-const STEADY: [&str; 14] = [
+const STEADY: [&str; 15] = [
     "attr",
     "maps",
     "cmdline",
@@ -30,7 +31,10 @@ const STEADY: [&str; 14] = [
     "oom_score_adj",
     "coredump_filter",
     "loginuid",
+    "timerslack_ns",
 ];
+
+const SLEEPING: &str = "S (sleeping)";
 
 const MOUNTS: &str = "/dev/root / ext4 rw 0 0\nproc /proc proc rw 0 0\nsysfs /sys sysfs ro 0 0\n";
 const MOUNT_INFO: &str =
@@ -45,9 +49,17 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
     let thread = found.map(|thread| world.processes.thread(thread));
     let owner = thread.map(|thread| (world.processes.process(thread.process()), thread));
 
+    let can_run = |thread| [ThreadState::Ready, ThreadState::Running].iter().any(|it| world.scheduler.is(thread, *it));
+    let state = match owner {
+        Some((process, _)) if process.is_stopped() => Some("T (stopped)"),
+        _ if found.is_some_and(can_run) => Some("R (running)"),
+        Some(_) => Some(SLEEPING),
+        None => None,
+    };
+
     let text = match name {
-        ["stat"] => stat(&content(real), owner)?,
-        ["status"] => status(&content(real), owner, world.machines.processors(call.machine)),
+        ["stat"] => stat(&content(real), owner, state)?,
+        ["status"] => status(&content(real), state, world.machines.processors(call.machine)),
         ["schedstat"] => format!("{} 0 0\n", thread.map_or(0, |thread| thread.cpu_time().as_nanos())),
 
         // The harness builds containers from what it reads there.
@@ -70,17 +82,13 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
     Some(text.into_bytes())
 }
 
-/// Returns the state of a thread. To the kernel, all are stopped by their tracer.
-fn state(real: &str, owner: Option<(&Process, &Thread)>) -> &'static str {
-    match owner {
-        Some((process, _)) if process.is_stopped() => "T (stopped)",
-        None if real.starts_with(['Z', 'X']) => "Z (zombie)",
-        _ => "S (sleeping)",
-    }
+/// Returns the state of a thread that the world does not know. To the kernel, all others are stopped by their tracer.
+fn state_of_unknown(real: &str) -> &'static str {
+    if real.starts_with(['Z', 'X']) { "Z (zombie)" } else { SLEEPING }
 }
 
 /// Rewrites proc_pid_stat(5), which numbers its fields from 1.
-fn stat(real: &str, owner: Option<(&Process, &Thread)>) -> Option<String> {
+fn stat(real: &str, owner: Option<(&Process, &Thread)>, state: Option<&str>) -> Option<String> {
     const FIRST: usize = 3;
     const STEADY_FIELDS: [usize; 12] = [4, 5, 6, 18, 19, 20, 26, 27, 28, 38, 48, 49];
 
@@ -89,7 +97,7 @@ fn stat(real: &str, owner: Option<(&Process, &Thread)>) -> Option<String> {
 
     for (field, number) in rest.split(' ').zip(FIRST..) {
         let _ = match (number, owner) {
-            (FIRST, _) => write!(text, " {}", &state(field, owner)[..1]),
+            (FIRST, _) => write!(text, " {}", &state.unwrap_or(state_of_unknown(field))[..1]),
             (14, Some((process, _))) => write!(text, " {}", process.cpu_time().as_millis() / 10),
             (22, Some((process, _))) => write!(text, " {}", process.started().as_millis() / 10),
             (23, _) => write!(text, " {}", 4 * RESIDENT_PAGES * 4_096),
@@ -102,18 +110,18 @@ fn stat(real: &str, owner: Option<(&Process, &Thread)>) -> Option<String> {
 }
 
 /// Rewrites proc_pid_status(5).
-fn status(real: &str, owner: Option<(&Process, &Thread)>, processors: u32) -> String {
+fn status(real: &str, state: Option<&str>, processors: u32) -> String {
     let mut text = String::new();
     for (name, value) in real.lines().filter_map(|line| line.split_once(':')) {
         let _ = match name {
-            "State" => writeln!(text, "State:\t{}", state(value.trim(), owner)),
+            "State" => writeln!(text, "State:\t{}", state.unwrap_or(state_of_unknown(value.trim()))),
             "Cpus_allowed" => writeln!(text, "{name}:\t{}", mask_of(0..processors)),
             "Cpus_allowed_list" => writeln!(text, "{name}:\t{}", list_of(0..processors)),
             "SigQ" => writeln!(text, "{name}:\t0/65536"),
             "TracerPid" => writeln!(text, "{name}:\t0"),
             "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => writeln!(text, "{name}:\t0"),
-            "VmSwap" | "VmLck" | "VmPin" => writeln!(text, "{name}:\t       0 kB"),
-            _ if value.ends_with(" kB") => writeln!(text, "{name}:\t{:8} kB", 4 * RESIDENT_PAGES),
+            "VmSwap" | "VmPin" => writeln!(text, "{name}:\t       0 kB"),
+            _ if value.ends_with(" kB") && name != "VmLck" => writeln!(text, "{name}:\t{:8} kB", 4 * RESIDENT_PAGES),
             _ => writeln!(text, "{name}:{value}"),
         };
     }

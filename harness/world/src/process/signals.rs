@@ -256,6 +256,8 @@ impl Processes {
             self.set_stopped(scheduler, process, signal);
             return Ok(Delivery::Stops);
         }
+
+        tracee.forbid_core_file();
         Ok(Delivery::Ends(Death::Resumed(tracee, signal)))
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct Thread {
     call: Option<CallState>,
     /// The state with which its last call begins if it makes that again.
     repetition: Option<CallState>,
+    /// Its own mask, while all signals are blocked until it has done that.
+    mask_to_restore: Option<SignalSet>,
     /// Set if its last `clone` was for a thread, and not for a process.
     makes_thread: bool,
     /// The word that is cleared when it ends (set_tid_address(2)).
@@ -76,6 +78,7 @@ impl Thread {
             registers: tracee.registers()?.without_call(),
             call: None,
             repetition: None,
+            mask_to_restore: None,
             makes_thread: false,
             clear_on_exit: Pointer::NULL,
             spin: None,
@@ -149,7 +152,11 @@ impl Thread {
 
         let before = std::mem::replace(&mut self.registers, self.tracee.registers()?);
 
-        // The handler of a signal may make other calls first.
+        if let Some(mask) = self.mask_to_restore.take() {
+            self.tracee.set_signal_mask(mask)?;
+        }
+
+        // The handler of a signal that the world does not know of may make other calls first.
         let is_same = before.call_number() == self.registers.call_number() && before.stack() == self.registers.stack();
         self.call = Some(self.repetition.take().filter(|_| is_same).unwrap_or_default());
         self.interrupted = None;
@@ -169,8 +176,15 @@ impl Thread {
     }
 
     /// Notes that it is about to make its call again.
-    pub(crate) fn expect_repetition(&mut self, state: CallState) {
+    pub(crate) fn expect_repetition(&mut self, state: CallState) -> Result<(), Halt> {
         self.repetition = Some(state);
+
+        // To the program it is still the same call, so a signal has to interrupt that, and must not come before it.
+        if self.may_have_signal {
+            self.mask_to_restore = Some(self.tracee.signal_mask()?);
+            self.tracee.set_signal_mask(SignalSet::MAX)?;
+        }
+        Ok(())
     }
 
     /// Returns true if its process was stopped and continued during a wait that ends by that.

@@ -225,6 +225,14 @@ impl Tracee {
         fs::read(format!("/proc/{}/{name}", self.0)).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
+    /// Keeps the kernel from writing a file of which no simulated disk would know.
+    pub(crate) fn forbid_core_file(self) {
+        let none = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+
+        // SAFETY: the call only reads the limit.
+        unsafe { libc::prlimit(self.0.as_raw(), libc::RLIMIT_CORE, &raw const none, std::ptr::null_mut()) };
+    }
+
     pub(crate) fn name(self) -> String {
         self.proc_file("comm").unwrap_or_default().trim_end().to_owned()
     }

@@ -46,7 +46,10 @@ fn prepare() -> io::Result<()> {
 
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, USUAL_OPEN_FILES.min(most), MAX_OPEN_FILES.min(most))?;
-    setrlimit(Resource::RLIMIT_CORE, 0, 0)?;
+
+    // Scripts that start servers raise this limit, and some give up if they may not.
+    let (_, most) = getrlimit(Resource::RLIMIT_CORE)?;
+    setrlimit(Resource::RLIMIT_CORE, 0, most)?;
 
     let (_, most) = getrlimit(Resource::RLIMIT_STACK)?;
     setrlimit(Resource::RLIMIT_STACK, STACK_BYTES.min(most), most)?;

@@ -140,7 +140,7 @@ impl World {
             Outcome::Yield => call.answer(0)?,
             Outcome::Repeat => {
                 call.repeat()?;
-                self.processes.thread_mut(call.thread).expect_repetition(call.state.repeated());
+                self.processes.thread_mut(call.thread).expect_repetition(call.state.repeated())?;
             }
         }
 

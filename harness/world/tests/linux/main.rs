@@ -95,7 +95,8 @@ probes! {
     forms_of_transfers, forms_of_waits, forms_of_names, operations_of_futexes, named_pipes,
     full_queues_of_unix_sockets, splices, control_messages, several_datagrams, time_wait, socket_options,
     overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
-    wait_on_the_counter, unknown_number
+    wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
+    calls_that_must_not_wait, limit_of_core_files
 }
 
 #[test]

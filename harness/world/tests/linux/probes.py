@@ -884,6 +884,53 @@ def stop_during_epoll():
     print(errno.errorcode[os.WEXITSTATUS(status[1])])
 
 
+def interrupted_waits():
+    libc = ctypes.CDLL(None, use_errno=True)
+    child = subprocess.Popen(["sleep", "1000"])
+    holder, rival = open("lock", "w"), open("lock", "w")
+    fcntl.flock(holder, fcntl.LOCK_EX)
+
+    signal.signal(signal.SIGALRM, lambda *_: None)
+    signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
+    for wait in (lambda: libc.waitpid(child.pid, None, 0), lambda: libc.flock(rival.fileno(), fcntl.LOCK_EX)):
+        print(wait(), errno.errorcode[ctypes.get_errno()])
+
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    child.kill()
+
+
+def end_of_a_child_before_its_signal():
+    libc = ctypes.CDLL(None, use_errno=True)
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    child = os.spawnlp(os.P_NOWAIT, "sleep", "sleep", "0.05")
+    print(libc.waitpid(child, None, 0) == child)
+
+
+def states_of_processes():
+    def state_of(process):
+        with open(f"/proc/{process}/stat") as file:
+            return file.read().rsplit(") ", 1)[1][0]
+
+    child = subprocess.Popen(["sleep", "1000"])
+    while state_of(child.pid) != "S":
+        time.sleep(0.001)
+
+    print(state_of("self"))
+    child.kill()
+
+
+def calls_that_must_not_wait():
+    show("accept without listen", socket.socket(socket.AF_UNIX).accept)
+
+    child = subprocess.Popen(["sleep", "1000"])
+    show("waitid", lambda: os.waitid(os.P_PIDFD, os.pidfd_open(child.pid, os.O_NONBLOCK), os.WEXITED))
+    child.kill()
+
+
+def limit_of_core_files():
+    print(subprocess.run(["sh", "-c", "ulimit -c $(ulimit -Hc); ulimit -c"], check=False).returncode)
+
+
 def descriptor_of_a_process():
     child = subprocess.Popen(["sleep", "1000"])
     descriptor = os.pidfd_open(child.pid)

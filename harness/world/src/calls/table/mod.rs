@@ -25,19 +25,18 @@ use crate::limitations::Treatment;
 use crate::world::World;
 pub(crate) use subject::{Subject, is_at, subject_of};
 
-/// Programs know that older kernels lack these calls, and do without them.
+/// The number of the first call that Linux has got since 5.1, on all architectures. Programs know that older kernels lack these
+/// calls, and do without them.
+const FIRST_OF_NEWER_KERNELS: i32 = 424;
+
+/// They do the same for these, which a kernel can be built without.
 #[rustfmt::skip]
-const OF_NEWER_KERNELS: &[Sysno] = {
+const OPTIONAL: &[Sysno] = {
     use Sysno::*;
     &[
-        pidfd_getfd, process_madvise, process_mrelease,
-        io_uring_setup, io_uring_enter, io_uring_register,
         io_setup, io_destroy, io_submit, io_cancel, io_getevents, io_pgetevents,
-        futex_waitv, userfaultfd, perf_event_open, bpf, seccomp, landlock_create_ruleset, fanotify_init,
-        name_to_handle_at, cachestat, statmount, listmount, quotactl,
-        open_tree, move_mount, fsopen, fsconfig, fsmount, mount_setattr,
-        mseal, map_shadow_stack, memfd_secret, move_pages, migrate_pages,
-        keyctl, add_key, request_key,
+        userfaultfd, perf_event_open, bpf, seccomp, fanotify_init, name_to_handle_at, quotactl,
+        move_pages, migrate_pages, keyctl, add_key, request_key,
     ]
 };
 
@@ -196,6 +195,9 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         truncate => names::truncate(&mut world.storage, call, a.path(), b.long()),
 
         // The machine
+        getrandom if c.uint() & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) != 0 => {
+            Err(Errno::EINVAL.into())
+        }
         getrandom => machine::fill_randomly(&mut world.machines, call, &[a.buffer(b)]),
         getrusage => machine::tell_usage(&world.processes, call, a.int(), b.pointer()),
         times => machine::tell_ticks(&world.processes, call, a.pointer()),
@@ -237,7 +239,9 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
             error: Errno::ENOSYS,
         }),
 
-        _ if OF_NEWER_KERNELS.contains(&number) => Err(CallError::absent(format!("`{number}`"), Errno::ENOSYS)),
+        _ if number.id() >= FIRST_OF_NEWER_KERNELS || OPTIONAL.contains(&number) => {
+            Err(CallError::absent(format!("`{number}`"), Errno::ENOSYS))
+        }
         _ if BEYOND_THE_WORLD.contains(&number) => Err(CallError::absent(format!("`{number}`"), Errno::EPERM)),
 
         // A node on a real machine may not do these either.
