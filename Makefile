@@ -317,7 +317,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/world/tests harness/world/suites harness/tests/integration/programs \
+	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
 	  $(PYTHON_PACKAGE) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 

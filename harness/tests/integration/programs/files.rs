@@ -42,6 +42,12 @@ fn an_msync_finds_a_file_that_has_lost_the_name_of_its_mapping() {
     checkout.run(POWER, 0);
 }
 
+#[test]
+fn an_fdatasync_of_a_folder_saves_its_names() {
+    let Some(checkout) = slots("renamed") else { return };
+    checkout.run(POWER, 0);
+}
+
 /// Returns the output of a run in which the disk is full for a second, and the server is restarted later.
 fn fill_disk(checkout: &Checkout, exit_code: i32) -> String {
     let full = "[[script]]\nwhen = { at = '1s' }\nfault.disk = { targets = 'all', trouble = 'full' }\nhold = '1s'\n";

@@ -7,6 +7,7 @@ wrong-page   the same, but it always syncs the first page, which has no register
 protected    as `no-msync`, in a mapping that is writable only during each write
 journal      in a file to which it appends, and in which it leaves a write that was cut short
 reserved     the same, in space that it has reserved without lengthening the file
+renamed      in a file for each, which it replaces, and whose new name it saves by an fdatasync of the folder
 snapshots    in the newest of two files outside its folder
 """
 
@@ -89,6 +90,22 @@ class Journal:
         self.values[key] = value
 
 
+class Renamed:
+    def path(self, key):
+        return folder / str(zlib.crc32(key.encode()))
+
+    def read(self, key):
+        return self.path(key).read_text() if self.path(key).exists() else None
+
+    def write(self, key, value):
+        with open(folder / "new", "w") as file:
+            print(value, end="", file=file, flush=True)
+            os.fsync(file)
+
+        (folder / "new").rename(self.path(key))
+        os.fdatasync(os.open(folder, os.O_RDONLY))
+
+
 class Snapshots:
     FOLDER = Path("/var/tmp/snapshots")
 
@@ -130,5 +147,5 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
-store = {"journal": Journal, "reserved": Journal, "snapshots": Snapshots}.get(mode, Mapped)()
+store = {"journal": Journal, "reserved": Journal, "renamed": Renamed, "snapshots": Snapshots}.get(mode, Mapped)()
 HTTPServer((sys.argv[1], 8000), Handler).serve_forever()
