@@ -34,13 +34,7 @@ const KEPT: &[&str] = &[
     "PERL5LIB",
 ];
 
-const FIXED: [(&str, &str); 4] = [
-    ("LANG", "C.UTF-8"),
-    // A client that wrote its cache would read it in the next run.
-    ("PYTHONDONTWRITEBYTECODE", "1"),
-    simulation::WITHOUT_RDRAND,
-    simulation::WITHOUT_LEAK_CHECK,
-];
+const FIXED: [(&str, &str); 3] = [("LANG", "C.UTF-8"), simulation::WITHOUT_RDRAND, simulation::WITHOUT_LEAK_CHECK];
 
 pub(super) type Variables = BTreeMap<OsString, OsString>;
 
@@ -50,6 +44,9 @@ pub(super) fn of(system: &System) -> Variables {
 
     let mut variables = with(|name| description.contains(&format!("{{env:{name}}}")));
     variables.extend(system.secrets.variables().iter().map(|(name, value)| (name.into(), value.into())));
+
+    // A client that wrote its cache would read it in the next run.
+    variables.insert("PYTHONDONTWRITEBYTECODE".into(), "1".into());
     variables
 }
 
