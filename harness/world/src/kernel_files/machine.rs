@@ -16,16 +16,16 @@ const PAGING: [&str; 7] = ["pgpgin", "pgpgout", "pswpin", "pswpout", "pgfault", 
 /// Returns a file by its whole path, unless the real one will do.
 pub(super) fn file_of_machine(machines: &mut Machines, call: &Call, path: &str, real: &File) -> Option<String> {
     let processors = machines.processors(call.machine);
-    let uptime = call.read_clock(ClockKind::Monotonic).as_secs();
-    let booted = call.read_clock(ClockKind::Wall).as_secs().saturating_sub(uptime);
+    let uptime = call.read_clock(ClockKind::Monotonic);
+    let booted = call.read_clock(ClockKind::Wall).saturating_sub(uptime).as_secs();
 
     Some(match path {
-        "/proc/uptime" => format!("{uptime}.00 {uptime}.00\n"),
+        "/proc/uptime" => format!("{0}.{1:02} {0}.{1:02}\n", uptime.as_secs(), uptime.subsec_millis() / 10),
         "/proc/loadavg" => "0.00 0.00 0.00 1/1 1\n".to_owned(),
         "/proc/meminfo" => memory_info(),
         "/proc/cpuinfo" => processor_info(&content(real), processors),
         "/proc/stat" => {
-            let times = format!("0 0 0 {} 0 0 0 0 0 0", 100 * uptime);
+            let times = format!("0 0 0 {} 0 0 0 0 0 0", uptime.as_millis() / 10);
             let each: String = (0..processors).map(|number| format!("cpu{number} {times}\n")).collect();
             format!(
                 "cpu  {times}\n{each}intr 0\nctxt 0\nbtime {booted}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n"

@@ -32,7 +32,13 @@ pub(crate) enum Death {
 
 impl Process {
     /// Returns a process without threads and without namespaces.
-    fn new(pid: Pid, machine: MachineId, descriptors: Table, image: Rc<Image>, now: Duration) -> Result<Process, Halt> {
+    fn new(
+        pid: Pid,
+        machine: MachineId,
+        descriptors: Table,
+        image: Rc<Image>,
+        uptime: Duration,
+    ) -> Result<Process, Halt> {
         let namespace =
             fs::metadata(format!("/proc/{pid}/ns/pid")).map_err(Halt::at("find the namespace of a process"))?;
 
@@ -57,7 +63,7 @@ impl Process {
             creator: None,
             parent_death_signal: 0,
             vfork_parent: None,
-            started: now,
+            started: uptime,
             cpu_time: Duration::ZERO,
         })
     }
@@ -116,13 +122,13 @@ impl Processes {
         creator: ThreadId,
         pid: Pid,
         is_vfork: bool,
-        now: Duration,
+        uptime: Duration,
     ) -> Result<ProcessId, Halt> {
         let parent = self.process_mut(self.thread(creator).process());
         parent.has_forked = true;
 
         let mut child =
-            Process::new(pid, parent.machine, parent.descriptors.fork(pid)?, Rc::clone(&parent.image), now)?;
+            Process::new(pid, parent.machine, parent.descriptors.fork(pid)?, Rc::clone(&parent.image), uptime)?;
         child.namespaces = parent.namespaces.clone();
         child.fault_action = parent.fault_action;
         child.has_protected_mapping = parent.has_protected_mapping;
@@ -149,12 +155,12 @@ impl Processes {
     }
 
     /// Moves the process of a thread to another machine, where that has this number.
-    pub(crate) fn move_to(&mut self, thread: ThreadId, machine: MachineId, number: u64, now: Duration) {
+    pub(crate) fn move_to(&mut self, thread: ThreadId, machine: MachineId, number: u64, uptime: Duration) {
         self.thread_mut(thread).begin_anew(number);
 
         let process = self.process_mut(self.thread(thread).process());
         process.machine = machine;
-        process.started = now;
+        process.started = uptime;
         process.cpu_time = Duration::ZERO;
     }
 

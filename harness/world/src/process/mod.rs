@@ -81,6 +81,7 @@ pub(crate) struct Process {
     parent_death_signal: i32,
     /// The thread that waits until it has executed a program.
     vfork_parent: Option<ThreadId>,
+    /// The uptime of its machine at its start. Programs add the time of the boot, to recognize a process by its PID file.
     started: Duration,
     cpu_time: Duration,
 }

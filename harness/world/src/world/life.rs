@@ -17,6 +17,7 @@ use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{Death, ProcessId, ThreadId};
 use crate::scheduler::ThreadState;
+use crate::time::ClockKind;
 use crate::tracee::{self, Image, Stop, Tracee};
 use crate::wait::Source;
 
@@ -44,7 +45,9 @@ impl World {
 
     /// Moves the process of the running thread to another machine.
     pub(super) fn move_to(&mut self, id: ThreadId, machine: MachineId) {
-        self.processes.move_to(id, machine, self.machines.number_thread(machine), self.timeline.now());
+        let uptime = self.timeline.read(machine, ClockKind::Monotonic);
+        self.processes.move_to(id, machine, self.machines.number_thread(machine), uptime);
+
         for thread in self.processes.process_of(id).threads() {
             self.scheduler.move_to(*thread, machine);
         }
@@ -69,7 +72,8 @@ impl World {
             return Ok(());
         }
 
-        let child = self.processes.add_child(creator, tracee.0, is_vfork, self.timeline.now())?;
+        let uptime = self.timeline.read(self.processes.machine_of(creator), ClockKind::Monotonic);
+        let child = self.processes.add_child(creator, tracee.0, is_vfork, uptime)?;
         self.coverage.inherit(parent, child);
 
         let first = self.add_thread(child, tracee)?;

@@ -96,7 +96,7 @@ probes! {
     full_queues_of_unix_sockets, splices, control_messages, several_datagrams, time_wait, socket_options,
     overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
     wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
-    calls_that_must_not_wait, limit_of_core_files
+    start_of_a_process, calls_that_must_not_wait, limit_of_core_files
 }
 
 #[test]

@@ -919,6 +919,16 @@ def states_of_processes():
     child.kill()
 
 
+def start_of_a_process():
+    before = time.time()
+    stat = subprocess.run(["cat", "/proc/self/stat"], capture_output=True, check=True).stdout
+    with open("/proc/stat") as file:
+        boot = next(int(line.split()[1]) for line in file if line.startswith("btime"))
+
+    # The time of the boot is in whole seconds.
+    print(before - 2 < boot + int(stat.split()[21]) / os.sysconf("SC_CLK_TCK") < time.time() + 1)
+
+
 def calls_that_must_not_wait():
     show("accept without listen", socket.socket(socket.AF_UNIX).accept)
 
