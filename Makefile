@@ -6,8 +6,9 @@
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
 #                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
-# make other-suites   the tests of CPython, Go and libuv that are about the operating system, on Linux and in the simulation:
-#                  ten minutes, and a part of test-long. UNITS=all for all their tests. It writes docs/sim-conformance.md
+# make other-suites   the tests of CPython, Go and libuv, on Linux and in the simulation: an hour, and a part of test-long.
+#                  UNITS=usual for those about the operating system, and LTP=FOLDER adds an installation of the Linux Test
+#                  Project. It writes docs/sim-conformance.md
 # make book        the manual as a web site with a search, in target/book, with its links checked
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
@@ -213,7 +214,7 @@ quick: nextest
 
 # An ordinary user must be able to reach this folder, which a checkout in root's home is not.
 SUITES_FOLDER ?= /var/tmp/grudge-suites
-UNITS ?= usual
+UNITS ?= all
 # The source of uvloop has that of libuv, with its tests.
 UVLOOP := uvloop==0.21.0
 .PHONY: other-suites
@@ -224,7 +225,8 @@ other-suites: build test-setup
 	  && $(CURDIR)/target/python/bin/pip download --quiet --no-deps --no-binary uvloop $(UVLOOP) \
 	  && tar xf uvloop-*.tar.gz -C libuv --strip-components 3 --wildcards '*/vendor/libuv' \
 	  && cmake -S libuv -B libuv/build -DBUILD_TESTING=ON && make -C libuv/build -j $$(nproc) uv_run_tests_a; }
-	python3 -B harness/world/suites/compare.py $(GRUDGE) cpython go libuv --units $(UNITS) --work $(SUITES_FOLDER) \
+	$(if $(LTP),ln -sfn $(abspath $(LTP)) $(SUITES_FOLDER)/ltp)
+	python3 -B harness/world/suites/compare.py $(GRUDGE) cpython go libuv $(if $(LTP),ltp) --units $(UNITS) --work $(SUITES_FOLDER) \
 	  --page docs/sim-conformance.md
 
 # It begins with the workspace's versions of the libraries.

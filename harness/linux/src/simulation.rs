@@ -114,6 +114,8 @@ pub struct Calibration {
     pub thread: String,
     /// The number of its waits before the stretch.
     pub waits: u64,
+    /// Set if the loop makes other calls between its rounds, beside reading clocks.
+    pub makes_calls: bool,
 }
 
 /// A call before which a thread can be stalled.

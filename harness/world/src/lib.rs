@@ -61,7 +61,11 @@
 //! - On a full disk, a hole in a file can still be written, and a `sendfile`, `splice` or `copy_file_range` that does not
 //!   fit is refused as a whole.
 //! - A cycle of locks on files is no `EDEADLK`.
-//! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too.
+//! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too. A stopped process
+//!   whose group becomes an orphan gets no SIGHUP.
+//! - The CPU time of children is 0, and a clock of CPU time is always that of the caller. No core file is written.
+//! - In `/proc`, a thread has the times of its process, and a niceness of 0. `fdinfo` has only the position and the flags.
+//! - Of several mistakes in the arguments of a call, another one may be reported, and some go unnoticed.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in
 //!   a test with disk faults.
 //! - A folder has one link. The numbers of devices are not those of `/proc/self/mountinfo`.

@@ -8,6 +8,7 @@ import argparse
 import fnmatch
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -22,7 +23,7 @@ from suites import HERE, SUITES, Command, Results, Suite
 NOBODY = 65534
 
 # The real seconds after which a run is given up. The tests that it has not finished are then run again.
-PATIENCE = 300
+PATIENCE = 900
 
 NAMESPACES = ["unshare", "--map-root-user", "--net", "--ipc", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
@@ -126,6 +127,7 @@ def section(suite: Suite, comparisons: list[Comparison]) -> str:
     """Returns the share of a suite and its differences, as Markdown."""
     total = sum(comparison.passed_on_linux for comparison in comparisons)
     same = total - sum(len(comparison.differing) for comparison in comparisons)
+    parts = len(suite.all_units())
     units = ", ".join(f"`{comparison.unit}`" for comparison in comparisons)
 
     by_reason: dict[str, list[str]] = {}
@@ -136,12 +138,24 @@ def section(suite: Suite, comparisons: list[Comparison]) -> str:
 
     lines = [f"## {suite.title} {suite.version}", ""]
     lines += [f"**{same:,} of the {total:,} tests** that pass on Linux pass in the simulation ({100 * same / total:.2f} %)."]
-    lines += [f"They are from {len(comparisons)} of its {len(suite.all_units())} parts: {units}.", ""]
+    if len(comparisons) == parts:
+        lines += [f"All its {parts} parts were run.", ""]
+    else:
+        lines += [f"They are from {len(comparisons)} of its {parts} parts: {units}.", ""]
 
     if by_reason:
         lines += ["| reason | count | tests |", "|---|---|---|"]
         lines += [f"| {reason} | {len(tests)} | {', '.join(sorted(set(tests)))} |" for reason, tests in by_reason.items()]
     return "\n".join(lines) + "\n"
+
+
+def replace_section(page: Path, suite: Suite, text: str) -> None:
+    """Puts the section of a suite in the place of its old one, or at the end."""
+    parts = re.split(r"\n(?=## )", page.read_text())
+    place = next((place for place, part in enumerate(parts) if part.startswith(f"## {suite.title} ")), len(parts))
+
+    parts[place : place + 1] = [text]
+    page.write_text("\n".join(parts))
 
 
 def main() -> int:
@@ -151,7 +165,7 @@ def main() -> int:
     parser.add_argument("--work", type=Path, required=True, help="a folder that every user can reach, for programs and logs")
     parser.add_argument("--units", default="usual", help="quick, usual, all, or names with commas between them")
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
-    parser.add_argument("--page", type=Path, help="a page of the manual, all of whose sections are replaced")
+    parser.add_argument("--page", type=Path, help="a page of the manual, in which each suite has a section")
     arguments = parser.parse_args()
 
     work = arguments.work.resolve()
@@ -159,7 +173,6 @@ def main() -> int:
     work.chmod(0o755)
     grudge = Path(shutil.copy(arguments.grudge, work / "grudge"))
 
-    sections = []
     unexplained = []
     for name in arguments.suites:
         suite = SUITES[name](work)
@@ -172,12 +185,10 @@ def main() -> int:
         if not any(comparison.passed_on_linux for comparison in comparisons):
             sys.exit(f"no test of {suite.title} has passed on Linux: can an ordinary user make namespaces?")
 
-        sections.append(section(suite, comparisons))
-        unexplained += [f"{name} {it.unit} {test}" for it in comparisons for test in it.differing if not reason_of(suite, it.unit, test)]
+        if arguments.page:
+            replace_section(arguments.page, suite, section(suite, comparisons))
 
-    if arguments.page:
-        introduction = arguments.page.read_text().split("\n## ")[0]
-        arguments.page.write_text("\n".join([introduction, *sections]))
+        unexplained += [f"{name} {it.unit} {test}" for it in comparisons for test in it.differing if not reason_of(suite, it.unit, test)]
 
     for line in unexplained:
         print(f"differs without a reason: {line}")

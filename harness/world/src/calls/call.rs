@@ -18,6 +18,7 @@ use crate::process::{NamespaceId, ProcessId, Processes, ThreadId};
 use crate::time::{self, ClockKind, Clocks, Deadline};
 use crate::timeline::Timeline;
 use crate::tracee::{self, Stop, Tracee, Watchdog};
+use crate::wait::{OnSignal, Wait};
 
 /// The call at which the running thread stands, with what belongs to the caller: its memory, descriptors and clocks.
 pub(crate) struct Call {
@@ -122,6 +123,11 @@ impl Call {
             0 => Outcome::Return(-(Errno::EINTR as i64)),
             progress => Outcome::count(progress),
         }
+    }
+
+    /// Returns true if a wait of it ends when its process is stopped and continued. A transfer is then cut short.
+    pub(crate) fn ends_at_stop(&self, wait: Wait) -> bool {
+        wait.ends_at_stop || self.state.progress > 0 && wait.on_signal != OnSignal::Defer
     }
 
     /// Records that something of it has no effect here.

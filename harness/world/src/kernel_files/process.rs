@@ -2,12 +2,12 @@
 
 use std::fmt::Write;
 use std::fs::File;
+use std::time::Duration;
 
 use super::sys::{list_of, mask_of};
 use super::{content, network};
 use crate::abi::bytes_of;
 use crate::calls::Call;
-use crate::process::{Process, Thread};
 use crate::scheduler::ThreadState;
 use crate::tracee::addresses_of;
 use crate::world::World;
@@ -58,7 +58,12 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
     };
 
     let text = match name {
-        ["stat"] => stat(&content(real), owner, state)?,
+        ["stat"] => {
+            let started = owner.map(|(process, _)| process.started());
+            let started = started.or_else(|| world.processes.start_of_zombie(call.process, id)).unwrap_or_default();
+            let used = owner.map(|(process, _)| process.cpu_time()).unwrap_or_default();
+            stat(&content(real), state, started, used)?
+        }
         ["status"] => status(&content(real), state, world.machines.processors(call.machine)),
         ["schedstat"] => format!("{} 0 0\n", thread.map_or(0, |thread| thread.cpu_time().as_nanos())),
 
@@ -88,20 +93,20 @@ fn state_of_unknown(real: &str) -> &'static str {
 }
 
 /// Rewrites proc_pid_stat(5), which numbers its fields from 1.
-fn stat(real: &str, owner: Option<(&Process, &Thread)>, state: Option<&str>) -> Option<String> {
+fn stat(real: &str, state: Option<&str>, started: Duration, used: Duration) -> Option<String> {
     const FIRST: usize = 3;
-    const STEADY_FIELDS: [usize; 12] = [4, 5, 6, 18, 19, 20, 26, 27, 28, 38, 48, 49];
+    const STEADY_FIELDS: [usize; 14] = [4, 5, 6, 8, 18, 19, 20, 25, 26, 27, 28, 38, 48, 49];
 
     let (name, rest) = real.trim_end().rsplit_once(") ")?;
     let mut text = format!("{name})");
 
     for (field, number) in rest.split(' ').zip(FIRST..) {
-        let _ = match (number, owner) {
-            (FIRST, _) => write!(text, " {}", &state.unwrap_or(state_of_unknown(field))[..1]),
-            (14, Some((process, _))) => write!(text, " {}", process.cpu_time().as_millis() / 10),
-            (22, Some((process, _))) => write!(text, " {}", process.started().as_millis() / 10),
-            (23, _) => write!(text, " {}", 4 * RESIDENT_PAGES * 4_096),
-            (24, _) => write!(text, " {RESIDENT_PAGES}"),
+        let _ = match number {
+            FIRST => write!(text, " {}", &state.unwrap_or(state_of_unknown(field))[..1]),
+            14 => write!(text, " {}", used.as_millis() / 10),
+            22 => write!(text, " {}", started.as_millis() / 10),
+            23 => write!(text, " {}", 4 * RESIDENT_PAGES * 4_096),
+            24 => write!(text, " {RESIDENT_PAGES}"),
             _ if STEADY_FIELDS.contains(&number) => write!(text, " {field}"),
             _ => write!(text, " 0"),
         };

@@ -1,5 +1,7 @@
 //! Finds processes and threads by the ids that programs know, which depend on their container.
 
+use std::time::Duration;
+
 use nix::unistd::{Pid, getpgid};
 
 use super::{ProcessId, Processes, ThreadId};
@@ -31,6 +33,25 @@ impl Processes {
 
         let candidates: Vec<ThreadId> = leaders.chain(all.copied()).collect();
         candidates.into_iter().find(|thread| self.thread_mut(*thread).id_at(depth) == Some(id))
+    }
+
+    /// Keeps the start of a process that is about to end. The end of an init ends all that is known of its container.
+    pub(crate) fn remember_start(&mut self, id: ProcessId) {
+        let process = self.process(id);
+        let container = process.container();
+        let started = process.started;
+        let depth = process.depth();
+
+        if process.is_init {
+            self.starts_of_ended.retain(|(other, _), _| *other != container);
+        } else if let Some(own_id) = self.thread_mut(process.threads[0]).id_at(depth) {
+            self.starts_of_ended.insert((container, own_id), started);
+        }
+    }
+
+    /// Returns the start of the zombie that a process knows by this id.
+    pub(crate) fn start_of_zombie(&self, viewer: ProcessId, id: i32) -> Option<Duration> {
+        self.starts_of_ended.get(&(self.process(viewer).container(), id)).copied()
     }
 
     /// Returns the processes that a process means by the first argument of kill(2).

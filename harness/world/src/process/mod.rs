@@ -42,6 +42,8 @@ pub(crate) struct Processes {
     threads: FxHashMap<ThreadId, Thread>,
     /// Signals that are sent when the present step is over.
     late_signals: Vec<(ProcessId, i32)>,
+    /// The starts of the processes that have ended, by their containers and their ids there. A zombie still shows its own.
+    starts_of_ended: FxHashMap<(NamespaceId, i32), Duration>,
     last_number: u64,
 }
 

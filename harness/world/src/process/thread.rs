@@ -239,6 +239,10 @@ impl Thread {
         self.pace.note_readings(count);
     }
 
+    pub(crate) fn end_series_of_readings(&mut self) {
+        self.pace.end_series_of_readings();
+    }
+
     pub(crate) fn defer_signal(&mut self, signal: i32) {
         self.deferred_signal = signal;
     }

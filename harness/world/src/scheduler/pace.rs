@@ -32,8 +32,15 @@ pub(crate) struct Pace {
     traps: u32,
     /// Its waits so far.
     waits: u64,
-    /// Its readings of clocks since the last of them.
-    readings: u32,
+    readings: Readings,
+}
+
+/// The numbers of a thread's last readings of clocks.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Readings {
+    pub since_wait: u32,
+    /// Those since its last call of another kind.
+    pub in_series: u32,
 }
 
 impl Pace {
@@ -53,11 +60,16 @@ impl Pace {
     pub(crate) fn begin_wait(&mut self) {
         self.busy_calls = 0;
         self.waits += 1;
-        self.readings = 0;
+        self.readings = Readings::default();
     }
 
     pub(crate) fn note_readings(&mut self, count: u32) {
-        self.readings = self.readings.wrapping_add(count);
+        self.readings.since_wait = self.readings.since_wait.wrapping_add(count);
+        self.readings.in_series = self.readings.in_series.wrapping_add(count);
+    }
+
+    pub(crate) fn end_series_of_readings(&mut self) {
+        self.readings.in_series = 0;
     }
 
     /// Counts a call that ends. Returns the time for which the thread has to sleep, if it has to.
@@ -83,7 +95,7 @@ impl Pace {
         self.waits
     }
 
-    pub(crate) fn readings(self) -> u32 {
+    pub(crate) fn readings(self) -> Readings {
         self.readings
     }
 }

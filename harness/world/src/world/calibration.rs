@@ -25,11 +25,10 @@ const SHORTEST_TIME: Duration = Duration::from_micros(100);
 const PERIOD: u32 = 17;
 
 impl World {
-    /// Returns true if time passes between the readings of a thread.
-    pub(super) fn is_calibrating(&self, id: ThreadId) -> bool {
+    /// Returns the latest calibration that holds for a thread now.
+    pub(super) fn calibration_of(&self, id: ThreadId) -> Option<&Calibration> {
         let thread = self.processes.thread(id);
-        let is_now = |it: &Calibration| it.waits == thread.pace().waits() && it.thread == thread.tracee().name();
-        self.calibrations.iter().any(is_now)
+        self.calibrations.iter().rfind(|it| it.waits == thread.pace().waits() && it.thread == thread.tracee().name())
     }
 
     /// Counts a reading that the world has answered. A thread that calibrates then leaves the processor for some time.
@@ -37,21 +36,30 @@ impl World {
         let earlier = self.processes.thread(id).pace().readings();
         self.processes.thread_mut(id).note_readings(1);
 
-        if self.is_calibrating(id) {
-            let time = SHORTEST_TIME * (1 << (earlier % PERIOD));
-            self.processes.charge(id, time);
-            self.hold_back(id, time);
-        }
+        let Some(calibration) = self.calibration_of(id) else { return };
+
+        // The stretch may have much other work, such as the start of an interpreter. That stays fast if each call ends the growth.
+        let doublings = if calibration.makes_calls { earlier.since_wait } else { earlier.in_series };
+        let time = SHORTEST_TIME * (1 << (doublings % PERIOD));
+
+        self.processes.charge(id, time);
+        self.hold_back(id, time);
     }
 
     /// Records the stretch of a thread that has computed beyond its limit, if time that passes there might end its loop.
     pub(super) fn suspect_calibration(&mut self, id: ThreadId) {
         let thread = self.processes.thread(id);
-        let readings = thread.pace().readings().saturating_add(self.processes.process_of(id).image().vdso.readings());
-
-        if readings >= FEWEST_READINGS && !self.is_calibrating(id) {
-            let calibration = Calibration { thread: thread.tracee().name(), waits: thread.pace().waits() };
-            self.recorder.note_calibration(calibration);
+        let uncounted = self.processes.process_of(id).image().vdso.readings();
+        if thread.pace().readings().since_wait.saturating_add(uncounted) < FEWEST_READINGS {
+            return;
         }
+
+        let makes_calls = match self.calibration_of(id) {
+            None => false,
+            Some(tried) if !tried.makes_calls => true,
+            Some(_) => return,
+        };
+        let calibration = Calibration { thread: thread.tracee().name(), waits: thread.pace().waits(), makes_calls };
+        self.recorder.note_calibration(calibration);
     }
 }

@@ -224,6 +224,7 @@ impl World {
 
     fn bury(&mut self, id: ProcessId, death: Death) -> Result<(), Halt> {
         let parent = self.processes.parent_of(id)?;
+        self.processes.remember_start(id);
         self.processes.process(id).die(death)?;
 
         let is_own_end = matches!(death, Death::Resumed(..));

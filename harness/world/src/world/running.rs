@@ -122,7 +122,7 @@ impl World {
         let wall = self.timeline.read(machine, ClockKind::Wall);
         process.image().vdso.show(monotonic, wall, self.machines.is_harness(machine), thread.pace().idle_calls());
 
-        if self.is_calibrating(id) {
+        if self.calibration_of(id).is_some() {
             process.image().vdso.pass_readings_on();
         }
     }

@@ -109,7 +109,9 @@ impl World {
     /// Evaluates a call, and answers it unless it has to wait.
     fn conclude(&mut self, call: &mut Call) -> Result<(), Halt> {
         let outcome = match calls::evaluate(self, call) {
-            Ok(Outcome::Wait(wait)) if wait.ends_at_stop && self.processes.thread(call.thread).was_continued() => {
+            Ok(Outcome::Wait(wait))
+                if call.ends_at_stop(wait) && self.processes.thread(call.thread).was_continued() =>
+            {
                 call.outcome_of_interruption()
             }
             Ok(outcome) => outcome,
@@ -169,7 +171,7 @@ impl World {
                 self.processes.process_mut(call.process).monitor.note_sync(&mut self.scheduler, length);
             }
         }
-        self.processes.thread_mut(call.thread).begin_wait(call.state_after_wait(), wait.ends_at_stop);
+        self.processes.thread_mut(call.thread).begin_wait(call.state_after_wait(), call.ends_at_stop(wait));
 
         let clocks = self.timeline.clocks(call.machine);
         self.scheduler.suspend(call.thread, wait.deadline.map(|deadline| clocks.next_look(deadline, call.now)));
@@ -194,6 +196,8 @@ impl World {
         let sleep = self.processes.thread_mut(id).end_call(was_idle);
         if self.processes.thread(id).last_call_is_among(calibration::READINGS) {
             self.note_reading(id);
+        } else {
+            self.processes.thread_mut(id).end_series_of_readings();
         }
         if self.is_waiting(id) {
             return;

@@ -96,7 +96,7 @@ probes! {
     full_queues_of_unix_sockets, splices, control_messages, several_datagrams, time_wait, socket_options,
     overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
     wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
-    start_of_a_process, calls_that_must_not_wait, limit_of_core_files
+    start_of_a_process, start_of_a_zombie, stop_during_a_transfer, calls_that_must_not_wait, limit_of_core_files
 }
 
 #[test]
@@ -157,35 +157,41 @@ fn a_loop_that_counts_halts_the_world_and_is_named() {
     assert!(matches!(&halt, Halt::Spinning { .. }), "{halt}");
 }
 
-/// Runs a program that enlarges a loop until it takes half a second by a clock of the module `time`, and talks meanwhile.
-fn calibrate_by(clock: &str) {
+/// Runs a program that enlarges a loop until it takes half a second by a clock of the module `time`, and executes a statement
+/// before each round. Returns the number of worlds that have halted, and the output of the first that has not.
+fn calibrate(clock: &str, statement: &str) -> (usize, Output) {
     let program = format!(
         "
-import time
+import json, time
 rounds = 1
 while True:
-    print(rounds, flush=True)
+    {statement}
     start = time.{clock}()
     sum(range(rounds))
     if time.{clock}() - start > 0.5: break
-    rounds *= 3"
+    rounds *= 3
+print(rounds)"
     );
 
     let mut calibrations = Vec::new();
-    let mut run = || simulate_with(0, &["-c", &program], &mut calibrations);
+    let mut run = || simulate_with(0, &["-c", &program], &mut calibrations).ok();
 
-    run().expect_err("computing takes no time");
-    assert_eq!(run().expect("it takes time now"), run().expect("it still does"));
+    let output = (0..3).find_map(|_| run()).expect("the loop ends");
+    assert_eq!(run().as_ref(), Some(&output));
+    (calibrations.len(), output)
 }
 
 #[test]
-fn a_loop_that_grows_until_it_takes_some_time_ends_in_a_second_world() {
-    calibrate_by("monotonic");
+fn a_loop_that_grows_until_it_takes_some_time_ends_in_a_second_world_whose_other_work_is_fast() {
+    let (halts, output) = calibrate("monotonic", "pass");
+
+    assert_eq!(halts, 1);
+    assert!(output.simulated < Duration::from_secs(5), "{output:?}");
 }
 
 #[test]
-fn a_loop_that_grows_until_it_takes_some_cpu_time_ends_in_a_second_world() {
-    calibrate_by("process_time");
+fn a_loop_that_measures_cpu_time_and_makes_other_calls_ends_in_a_third_world() {
+    assert_eq!(calibrate("process_time", "print(rounds, flush=True)").0, 2);
 }
 
 #[test]

@@ -929,6 +929,32 @@ def start_of_a_process():
     print(before - 2 < boot + int(stat.split()[21]) / os.sysconf("SC_CLK_TCK") < time.time() + 1)
 
 
+def start_of_a_zombie():
+    child = subprocess.Popen(["sleep", "1000"])
+
+    def start():
+        with open(f"/proc/{child.pid}/stat") as file:
+            return file.read().split()[21]
+
+    alive = start()
+    child.kill()
+    os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
+    print(start() == alive)
+
+
+def stop_during_a_transfer():
+    reader, writer = os.pipe()
+    child = os.fork()
+    if not child:
+        os._exit(os.write(writer, bytes(1 << 20)) < 1 << 20)
+
+    select.select([reader], [], [])
+    os.kill(child, signal.SIGSTOP)
+    os.waitpid(child, os.WUNTRACED)
+    os.kill(child, signal.SIGCONT)
+    print(os.waitpid(child, 0)[1] >> 8)
+
+
 def calls_that_must_not_wait():
     show("accept without listen", socket.socket(socket.AF_UNIX).accept)
 
