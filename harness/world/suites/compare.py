@@ -17,10 +17,13 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from suites import HERE, SUITES, Command, Results, Suite
 
 NOBODY = 65534
+
+DIFFERENCES: list[dict[str, Any]] = tomllib.loads((HERE / "differences.toml").read_text())["difference"]
 
 # The real seconds after which a run is given up. The tests that it has not finished are then run again.
 PATIENCE = 900
@@ -51,7 +54,10 @@ class Bench:
     def compare(self, unit: str) -> Comparison:
         self.log(unit).write_text("")
         passed = [test for test, ending in self.on_linux(unit).items() if ending == "pass"]
-        endings = self.in_world(unit, passed) if passed else {}
+
+        # A test that is known never to end counts as a difference, and nobody waits for it.
+        wanted = [test for test in passed if not difference_of(self.suite, unit, test).get("never-ends")]
+        endings = self.in_world(unit, wanted)
 
         differing = [test for test in passed if endings.get(test) != "pass"]
         print(f"{self.suite.name} {unit}: {len(passed) - len(differing)} of {len(passed)}", flush=True)
@@ -115,12 +121,16 @@ def run_as_ordinary_user(command: Command, scratch: Path) -> str:
         return output.read()
 
 
-def reason_of(suite: Suite, unit: str, test: str) -> str | None:
-    for difference in tomllib.loads((HERE / "differences.toml").read_text())["difference"]:
+def difference_of(suite: Suite, unit: str, test: str) -> dict[str, Any]:
+    """Returns the entry of `differences.toml` that names a test, or an empty one."""
+    for difference in DIFFERENCES:
         if any(fnmatch.fnmatchcase(f"{unit} {test}", pattern) for pattern in difference.get(suite.name, [])):
-            reason: str = difference["reason"]
-            return reason
-    return None
+            return difference
+    return {}
+
+
+def reason_of(suite: Suite, unit: str, test: str) -> str | None:
+    return difference_of(suite, unit, test).get("reason")
 
 
 def section(suite: Suite, comparisons: list[Comparison]) -> str:

@@ -88,6 +88,11 @@ class Go:
         self.root = Path(output_of(["go", "env", "GOROOT"]).strip())
         self.version = output_of(["go", "env", "GOVERSION"]).strip().removeprefix("go")
 
+        # Some tests compile programs. The run on Linux fills this, so that the world need not do that again after each halt.
+        self.cache = work / "go-cache"
+        self.cache.mkdir(exist_ok=True)
+        self.cache.chmod(0o1777)
+
     def all_units(self) -> list[str]:
         return output_of(["go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "std"]).split()
 
@@ -96,7 +101,7 @@ class Go:
         if not program.exists():
             output_of(["go", "test", "-c", "-vet=off", "-o", str(program), unit])
 
-        words = [str(program), "-test.v", "-test.short"]
+        words = ["env", f"GOCACHE={self.cache}", str(program), "-test.v", "-test.short"]
         if only is not None:
             words.append(f"-test.run=^({'|'.join(only)})$")
         return Command(words, self.root / "src" / unit)

@@ -115,6 +115,10 @@ impl Thread {
         self.pace
     }
 
+    pub(crate) fn pace_mut(&mut self) -> &mut Pace {
+        &mut self.pace
+    }
+
     pub(crate) fn cpu_time(&self) -> Duration {
         self.cpu_time
     }
@@ -232,15 +236,6 @@ impl Thread {
     /// Counts an emulated instruction or a signal. Returns the time for which it has to sleep, if it has to give way.
     pub(crate) fn note_trap(&mut self) -> Option<Duration> {
         self.pace.note_trap()
-    }
-
-    /// Counts readings of clocks.
-    pub(crate) fn note_readings(&mut self, count: u32) {
-        self.pace.note_readings(count);
-    }
-
-    pub(crate) fn end_series_of_readings(&mut self) {
-        self.pace.end_series_of_readings();
     }
 
     pub(crate) fn defer_signal(&mut self, signal: i32) {

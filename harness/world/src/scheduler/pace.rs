@@ -41,6 +41,8 @@ pub(crate) struct Readings {
     pub since_wait: u32,
     /// Those since its last call of another kind.
     pub in_series: u32,
+    /// Those between its last wait and the first time that it was seen to compute for long. This depends on real time.
+    pub before_computing: Option<u32>,
 }
 
 impl Pace {
@@ -66,6 +68,11 @@ impl Pace {
     pub(crate) fn note_readings(&mut self, count: u32) {
         self.readings.since_wait = self.readings.since_wait.wrapping_add(count);
         self.readings.in_series = self.readings.in_series.wrapping_add(count);
+    }
+
+    /// Notes that it computes for long, after so many readings that are not counted yet.
+    pub(crate) fn note_computing(&mut self, uncounted: u32) {
+        self.readings.before_computing.get_or_insert(self.readings.since_wait.wrapping_add(uncounted));
     }
 
     pub(crate) fn end_series_of_readings(&mut self) {

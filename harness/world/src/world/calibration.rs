@@ -16,9 +16,6 @@ use crate::process::ThreadId;
 /// The calls by which a program can tell how long its loop has taken.
 pub(super) const READINGS: &[Sysno] = &[Sysno::clock_gettime, Sysno::gettimeofday, Sysno::getrusage, Sysno::times];
 
-/// The readings around one round of a loop, and the one before the next round.
-const FEWEST_READINGS: u32 = 3;
-
 /// The time that passes after a reading is doubled each time, from 0.1 ms up to 6.6 s, and then begins anew. The period is
 /// odd, so that the longest time comes in turns within a round and between two.
 const SHORTEST_TIME: Duration = Duration::from_micros(100);
@@ -34,7 +31,7 @@ impl World {
     /// Counts a reading that the world has answered. A thread that calibrates then leaves the processor for some time.
     pub(super) fn note_reading(&mut self, id: ThreadId) {
         let earlier = self.processes.thread(id).pace().readings();
-        self.processes.thread_mut(id).note_readings(1);
+        self.processes.thread_mut(id).pace_mut().note_readings(1);
 
         let Some(calibration) = self.calibration_of(id) else { return };
 
@@ -46,11 +43,20 @@ impl World {
         self.hold_back(id, time);
     }
 
+    /// Notes that the running thread has computed for a noticeable real time.
+    pub(super) fn note_computing(&mut self, id: ThreadId) {
+        let uncounted = self.processes.process_of(id).image().vdso.readings();
+        self.processes.thread_mut(id).pace_mut().note_computing(uncounted);
+    }
+
     /// Records the stretch of a thread that has computed beyond its limit, if time that passes there might end its loop.
     pub(super) fn suspect_calibration(&mut self, id: ThreadId) {
         let thread = self.processes.thread(id);
         let uncounted = self.processes.process_of(id).image().vdso.readings();
-        if thread.pace().readings().since_wait.saturating_add(uncounted) < FEWEST_READINGS {
+        let readings = thread.pace().readings();
+
+        // A loop that grows has had a long round before its last one, and a reading after that. One that spins has not.
+        if readings.before_computing.is_none_or(|before| before == readings.since_wait.wrapping_add(uncounted)) {
             return;
         }
 

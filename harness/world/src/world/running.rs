@@ -55,7 +55,7 @@ impl World {
         let readings = vdso.readings();
 
         self.spend(id, vdso.time_taken());
-        self.processes.thread_mut(id).note_readings(readings);
+        self.processes.thread_mut(id).pace_mut().note_readings(readings);
     }
 
     fn run_freely(&mut self, id: ThreadId, signal: i32) -> Result<Arrival, Halt> {
@@ -153,6 +153,7 @@ impl World {
             }
 
             if watchdog.look().map_err(|stuck| self.give_up(id, stuck))? {
+                self.note_computing(id);
                 return Ok(None);
             }
         }

@@ -197,7 +197,7 @@ impl World {
         if self.processes.thread(id).last_call_is_among(calibration::READINGS) {
             self.note_reading(id);
         } else {
-            self.processes.thread_mut(id).end_series_of_readings();
+            self.processes.thread_mut(id).pace_mut().end_series_of_readings();
         }
         if self.is_waiting(id) {
             return;
