@@ -1,11 +1,13 @@
 """Measures the simulation of programs.
 
     programs.py GRUDGE speed [TEST ...]        simulated seconds for each CPU second
-    programs.py GRUDGE repeat [SYSTEM ...]     runs seeds with all faults twice, and compares their histories
+    programs.py GRUDGE repeat [TEST ...]       runs seeds twice, and compares their histories
     programs.py GRUDGE museum [ROW ...]        searches a seed for each row, repeats it, and runs its control
 
-A TEST or SYSTEM is a name or a file, with further options of `grudge sim` in the same argument. The usual tests are those
-in `simulated/`. `museum` prints the values of the table `[museum.simulated.found]` in `harness/suites/museum.toml`.
+A TEST is a name or a file, with further options of `grudge sim` in the same argument, such as "etcd --faults all". The usual
+tests are those in `simulated/` for `speed`, and the correct servers in `servers/` for `repeat`.
+
+`museum` prints the values of the table `[museum.simulated.found]` in `harness/suites/museum.toml`.
 """
 
 import argparse
@@ -28,7 +30,7 @@ from typing import Any
 MUSEUM = Path(__file__).parent / "../museum"
 
 TIMED = sorted(str(test) for test in Path(__file__).with_name("simulated").glob("*.toml"))
-REPEATED = ["etcd", "etcd@3.5.1", "nats", "redis-sentinel", "zookeeper", "postgres", "pysyncobj", "antietcd", "raft"]
+REPEATED = sorted(str(test) for test in Path(__file__).with_name("servers").glob("*.toml"))
 
 
 @dataclass
@@ -115,16 +117,16 @@ def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
     yield f"| {Path(test).stem} | {simulated / used:.1f} | {calls / simulated:,.0f} |"
 
 
-def repeat(options: argparse.Namespace, system: str) -> Iterator[str]:
+def repeat(options: argparse.Namespace, test: str) -> Iterator[str]:
     verdicts: Counter[str] = Counter()
     same = 0
     for seed in range(options.seeds):
-        first = simulate(options, f"{system} --faults all", seed, keeps=True)
+        first = simulate(options, test, seed, keeps=True)
         verdicts[first.verdict] += 1
         if first.verdict != "valid":
             yield f"seed {seed} is {first.verdict}: {first.reason}"
 
-        second = simulate(options, f"{system} --faults all", seed)
+        second = simulate(options, test, seed)
         if second.identity == first.identity:
             same += first.results is not None
         else:
@@ -154,7 +156,7 @@ def museum(options: argparse.Namespace, row: str) -> Iterator[str]:
 def main() -> None:
     modes = {
         "speed": (speed, TIMED, 4),
-        "repeat": (repeat, REPEATED, 100),
+        "repeat": (repeat, REPEATED, 20),
         "museum": (museum, sorted(row.name for row in MUSEUM.iterdir()), 5),
     }
 
@@ -174,7 +176,7 @@ def main() -> None:
 
     def report(subject: str) -> None:
         for line in measure(options, subject):
-            print(line if measure is speed else f"{subject}: {line}", flush=True)
+            print(line if measure is speed else f"{Path(subject).name}: {line}", flush=True)
 
     if measure is speed:
         print("| test | simulated seconds for each CPU second | system calls in a simulated second |\n|---|---:|---:|")

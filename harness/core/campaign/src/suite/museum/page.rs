@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use grudge_testbed::console::names::{counted, distinct, quoted};
 
 use super::tally::Tally;
-use super::{Exhibit, ExhibitKind, MissedReport, Museum, PublicReport, RunRole};
+use super::{Exhibit, ExhibitKind, MissedReport, Museum, PublicReport, RunRole, SimulatedRows};
 use crate::suite::report::SuiteReport;
 use crate::suite::row::TestRow;
 
@@ -71,6 +71,8 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
         }
     }
 
+    page.extend(museum.simulated.as_ref().map(missed_in_simulation));
+
     if !museum.out_of_reach.is_empty() {
         page.push_str("\n## Out of reach\n\n| report | why no row finds it |\n|---|---|\n");
     }
@@ -78,6 +80,17 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
         let _ = writeln!(page, "| {} | {} |", link(report), text(because));
     }
     page
+}
+
+/// Returns the section that says why the simulation misses some rows, if it does.
+pub(super) fn missed_in_simulation(simulated: &SimulatedRows) -> String {
+    if simulated.reasons.is_empty() {
+        return String::new();
+    }
+
+    let line = |(row, reason): (&String, &String)| format!("| `{row}` | {} |\n", text(reason));
+    let lines: String = simulated.reasons.iter().map(line).collect();
+    format!("\n## Missed in simulation\n\n| row | why |\n|---|---|\n{lines}")
 }
 
 /// Returns the first paragraph.

@@ -22,6 +22,9 @@ pub struct SimulatedRows {
     /// The rows whose finding none has shown.
     #[serde(default)]
     pub missed: BTreeSet<String>,
+    /// Why each of those is missed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub reasons: BTreeMap<String, String>,
 }
 
 /// A row that was found in simulation.
@@ -40,17 +43,21 @@ pub struct SimulatedRow {
 }
 
 impl SimulatedRows {
-    /// Fails if it names a row that does not exist, or one row twice.
+    /// Fails if it names a row that does not exist or one row twice, or explains a row that is not missed.
     pub(super) fn check(&self, rows: &[Exhibit]) -> Result<(), String> {
+        if let Some(row) = self.reasons.keys().find(|row| !self.missed.contains(*row)) {
+            return Err(format!("`simulated` has a reason for `{row}`, which is not under `missed`"));
+        }
         check_names("simulated", self.found.keys(), &self.missed, rows)
     }
 
     /// Returns the cell of a row on the page.
     pub(super) fn cell(&self, row: &str) -> String {
         match self.found.get(row) {
-            Some(SimulatedRow { seed, seconds, repeated, clean }) => {
+            Some(SimulatedRow { seed, seconds, repeated, clean }) if self.has_further_runs() => {
                 format!("seed {seed}, {seconds} s; {repeated} of {}; {clean} of {}", self.repeats, self.controls)
             }
+            Some(SimulatedRow { seed, seconds, .. }) => format!("seed {seed}, {seconds} s"),
             None if self.missed.contains(row) => "missed".to_owned(),
             None => "–".to_owned(),
         }
@@ -60,15 +67,24 @@ impl SimulatedRows {
     pub(super) fn method(&self, rows: &[&Exhibit]) -> String {
         let found = rows.iter().filter(|row| self.found.contains_key(&row.name)).count();
         let missed = rows.iter().filter(|row| self.missed.contains(&row.name)).count();
+        let further_runs = if self.has_further_runs() {
+            " Then come the repetitions that had the same history, and the seeds with which the control was valid."
+        } else {
+            ""
+        };
 
         format!(
             "*In simulation* has the first of {} seeds with which `grudge sim ROW` showed the same finding, and the CPU time of that\n\
-             command, which runs a failure twice. Then come the repetitions that had the same history, and the seeds with which the\n\
-             control was valid. It found {found} of the {} rows and missed {missed}; {} were not measured. Other machines may need\n\
-             other seeds. This column is copied from the suite's file, since its runs take hours.",
+             command, which runs a failure twice.{further_runs}\n\
+             It found {found} of the {} rows and missed {missed}; {} were not measured. Other machines may need other seeds.\n\
+             This column is copied from the suite's file, since its runs take hours.",
             self.seeds,
             rows.len(),
             rows.len() - found - missed,
         )
+    }
+
+    fn has_further_runs(&self) -> bool {
+        self.repeats > 0 || self.controls > 0
     }
 }

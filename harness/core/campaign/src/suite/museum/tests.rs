@@ -94,9 +94,19 @@ fn the_published_page_has_the_rows_and_figures_of_today() {
     let cells = simulated.found.keys().map(|row| format!("| {} |", simulated.cell(row)));
     let searches = museum.explored.as_ref().expect("it has searches").method(&rows);
 
-    let figures = [page::introduction(&rows), searches, simulated.method(&rows)];
+    let figures = [page::introduction(&rows), searches, simulated.method(&rows), page::missed_in_simulation(simulated)];
     for text in figures.into_iter().chain(cells).chain(museum.rows.iter().map(page::description)) {
         assert!(published.contains(&text), "docs/museum.md lacks:\n{text}");
+    }
+}
+
+#[test]
+fn each_row_is_found_in_simulation_or_has_a_reason() {
+    let museum = suite().museum.expect("it has a museum");
+    let simulated = museum.simulated.expect("it has simulations");
+
+    for Exhibit { name, .. } in &museum.rows {
+        assert!(simulated.found.contains_key(name) || simulated.reasons.contains_key(name), "{name}");
     }
 }
 
