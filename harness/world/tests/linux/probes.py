@@ -887,12 +887,13 @@ def stop_during_epoll():
 def interrupted_waits():
     libc = ctypes.CDLL(None, use_errno=True)
     child = subprocess.Popen(["sleep", "1000"])
-    holder, rival = open("lock", "w"), open("lock", "w")
+    holder = os.open("lock", os.O_RDWR | os.O_CREAT)
+    rival = os.open("lock", os.O_RDWR)
     fcntl.flock(holder, fcntl.LOCK_EX)
 
     signal.signal(signal.SIGALRM, lambda *_: None)
     signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
-    for wait in (lambda: libc.waitpid(child.pid, None, 0), lambda: libc.flock(rival.fileno(), fcntl.LOCK_EX)):
+    for wait in (lambda: libc.waitpid(child.pid, None, 0), lambda: libc.flock(rival, fcntl.LOCK_EX)):
         print(wait(), errno.errorcode[ctypes.get_errno()])
 
     signal.setitimer(signal.ITIMER_REAL, 0)
