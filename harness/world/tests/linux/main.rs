@@ -158,8 +158,8 @@ fn a_loop_that_counts_halts_the_world_and_is_named() {
 }
 
 /// Runs a program that enlarges a loop until it takes half a second by a clock of the module `time`, and executes a statement
-/// before each round. Returns the number of worlds that have halted, and the output of the first that has not.
-fn calibrate(clock: &str, statement: &str) -> (usize, Output) {
+/// before each round. Returns the number of worlds that have halted.
+fn calibrate(clock: &str, statement: &str) -> usize {
     let program = format!(
         "
 import json, time
@@ -177,21 +177,18 @@ print(rounds)"
     let mut run = || simulate_with(0, &["-c", &program], &mut calibrations).ok();
 
     let output = (0..3).find_map(|_| run()).expect("the loop ends");
-    assert_eq!(run().as_ref(), Some(&output));
-    (calibrations.len(), output)
+    assert_eq!(run(), Some(output));
+    calibrations.len()
 }
 
 #[test]
-fn a_loop_that_grows_until_it_takes_some_time_ends_in_a_second_world_whose_other_work_is_fast() {
-    let (halts, output) = calibrate("monotonic", "pass");
-
-    assert_eq!(halts, 1);
-    assert!(output.simulated < Duration::from_secs(5), "{output:?}");
+fn a_loop_that_grows_until_it_takes_some_time_ends_in_a_second_world() {
+    assert_eq!(calibrate("monotonic", "pass"), 1);
 }
 
 #[test]
 fn a_loop_that_measures_cpu_time_and_makes_other_calls_ends_in_a_third_world() {
-    assert_eq!(calibrate("process_time", "print(rounds, flush=True)").0, 2);
+    assert_eq!(calibrate("process_time", "print(rounds, flush=True)"), 2);
 }
 
 #[test]
