@@ -35,7 +35,7 @@ impl World {
 
         let Some(calibration) = self.calibration_of(id) else { return };
 
-        // The stretch may have much other work, such as the start of an interpreter. That stays fast if each call ends the growth.
+        // The stretch may have much other work, such as the start of an interpreter. That suffers less if each call ends the growth.
         let doublings = if calibration.makes_calls { earlier.since_wait } else { earlier.in_series };
         let time = SHORTEST_TIME * (1 << (doublings % PERIOD));
 
