@@ -425,7 +425,9 @@ impl SimulatedDisk {
             Ok(stat.st_ino)
         })?;
 
+        // The real disk gives out the number of a removed file again whenever it likes.
         if !is_link {
+            self.filled.remove(&ino);
             self.state.note_new(ino);
             self.note_change(ino);
         }
@@ -492,5 +494,28 @@ impl Drop for SimulatedDisk {
     /// Leaves in the folder what the node has written, and nothing else.
     fn drop(&mut self) {
         harness_file::remove(&self.home);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_file_gets_the_last_blocks_of_a_full_disk_although_it_has_the_number_of_an_old_one() {
+        let home = tempfile::tempdir().unwrap();
+        let mut disk = SimulatedDisk::open(home.path().to_owned(), home.path().to_owned()).unwrap();
+        disk.execute(DiskCommand::Troubles(DiskDefects { full: true, ..DiskDefects::default() })).unwrap();
+
+        let path = DiskPath("journal".into());
+        fs::write(home.path().join(&path.0), "").unwrap();
+        let file = disk.open_file(&path, true).unwrap();
+        let write = |disk: &mut SimulatedDisk| disk.before_short_write(file, 0, 2 * PAGE, |_| PAGE);
+
+        assert_eq!(write(&mut disk), Ok(PAGE));
+        assert_eq!(write(&mut disk), Err(Errno::ENOSPC));
+
+        disk.made(&path, false).unwrap();
+        assert_eq!(write(&mut disk), Ok(PAGE));
     }
 }
