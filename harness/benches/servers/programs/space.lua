@@ -7,6 +7,11 @@ box.cfg({ work_dir = arg[1], wal_mode = 'fsync', memtx_memory = 64 * 1024 * 1024
 local space = box.schema.space.create('registers', { if_not_exists = true })
 space:create_index('key', { if_not_exists = true })
 
+-- After a clean stop, Tarantool 2.6 opens its last log again without `O_SYNC`, and a loss of power then takes acknowledged
+-- writes. A checkpoint after a change makes it begin a new log.
+space:replace({ 2 ^ 32, 'started' })
+box.snapshot()
+
 local function execute(key, new, old)
     local row = space:get(key)
     local held = row and row[2] or 'null'
