@@ -537,11 +537,11 @@ impl Filesystem for FaultyFilesystem {
         reply.ok();
     }
 
-    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, only_data: bool, reply: ReplyEmpty) {
         let path = self.disk.state().path(ino.0);
         let folder = fs::File::open(or_refuse!(reply, path));
         let file = Arc::new(or_refuse!(reply, folder.map_err(|error| errno(&error))));
-        self.sync(OpenFile { file, ino: ino.0, write: false }, false, reply);
+        self.sync(OpenFile { file, ino: ino.0, write: false }, only_data, reply);
     }
 
     fn setxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, value: &[u8], flags: i32, _: u32, reply: ReplyEmpty) {

@@ -600,7 +600,10 @@ impl DiskState {
             return Ok(true);
         }
 
-        let Some(dirty) = self.dirty.get(&ino) else { return Ok(false) };
+        // The names in a folder are its data, and SQLite saves them by fdatasync.
+        let Some(dirty) = self.dirty.get(&ino) else {
+            return Ok(is_folder(&nix::sys::stat::fstat(&*self.place(ino)?)?));
+        };
         let changed = if self.simulated_time.is_some() { dirty.may_need_journal() } else { dirty.needs_journal() };
         changed.map_err(|error| errno(&error))
     }

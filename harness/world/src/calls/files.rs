@@ -256,10 +256,7 @@ pub(super) fn sync_file(world: &mut World, call: &mut Call, descriptor: Fd, dura
     let Some(OnDisk { machine, file, .. }) = open.on_disk else {
         return disk::sync_elsewhere(&mut world.storage, call);
     };
-
-    // The names in a folder are its data, and SQLite saves them by fdatasync.
-    let is_folder = open.copy.metadata().is_ok_and(|metadata| metadata.is_dir());
-    disk::sync(&mut world.storage, call, machine, Some(file), if is_folder { Durable::All } else { durable })
+    disk::sync(&mut world.storage, call, machine, Some(file), durable)
 }
 
 pub(super) fn sync_file_system(world: &mut World, call: &mut Call, descriptor: Fd) -> CallResult {
