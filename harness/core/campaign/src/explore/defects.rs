@@ -39,9 +39,11 @@ pub(crate) struct Defect {
     pub(super) signs: Vec<Sign>,
     /// The smallest test that shows it, if one was found in time.
     pub(super) small: Option<SmallTest>,
-    /// The runs of its first test on real processes, if it is one of simulated programs and has no small test.
+    /// The runs on real processes of its small test, or else of its first one, if it is one of simulated programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) real_tries: Option<Tries>,
+    #[serde(skip)]
+    pub(super) has_real_counterpart: bool,
 }
 
 /// One way in which a defect has shown.
@@ -74,11 +76,9 @@ pub(super) struct SmallTest {
     /// The first difference between two simulations of it, which should have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) difference: Option<String>,
-    /// Its runs on real processes, if it is one of simulated programs.
+    /// A copy of [`Defect::real_tries`], for programs that read the report.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) real_tries: Option<Tries>,
-    #[serde(skip)]
-    pub(super) has_real_counterpart: bool,
+    real_tries: Option<Tries>,
     /// Set if the shrinking has ended before it had tried all its candidates.
     #[serde(skip)]
     pub(super) is_out_of_time: bool,
@@ -118,15 +118,19 @@ pub(super) fn of(
         (settings.on_progress)(Progress::Shrinking { symptom: discovery.symptom() });
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
+        let own_budget = Budget::of(share);
         let small = if share.is_zero() { None } else { SmallTest::find(&discovery, lab, share, &file, folder)? };
 
-        // A user who has granted no time for the findings wants the report at once.
-        let is_to_be_tried = small.is_none() && settings.shrink != Some(Duration::ZERO);
-        let real_lab = real_runs::lab_for(&discovery.spec, lab).filter(|_| is_to_be_tried);
-        let real_tries =
-            real_lab.and_then(|mut it| real_runs::of(&discovery.spec, discovery.symptom(), &mut it, budget));
+        let spec = small.as_ref().map_or(&discovery.spec, |small| &small.spec);
+        let real_lab = real_runs::lab_for(spec, lab);
+        let has_real_counterpart = real_lab.is_some();
 
-        defects.push(Defect { signs: vec![sign], small, real_tries });
+        // A user who has granted no time for the findings wants the report at once.
+        let real_lab = real_lab.filter(|_| settings.shrink != Some(Duration::ZERO));
+        let real_tries = real_lab.and_then(|mut it| real_runs::of(spec, discovery.symptom(), &mut it, own_budget));
+
+        let small = small.map(|small| SmallTest { real_tries, ..small });
+        defects.push(Defect { signs: vec![sign], small, real_tries, has_real_counterpart });
     }
 
     Ok(defects)
@@ -226,10 +230,6 @@ impl SmallTest {
         let FinishedRun { folder, results, .. } = small.keep_run(store)?;
         let difference = results.environment.world.and_then(|world| world.difference);
 
-        let real_lab = real_runs::lab_for(&spec, lab);
-        let has_real_counterpart = real_lab.is_some();
-        let real_tries = real_lab.and_then(|mut real_lab| real_runs::of(&spec, symptom, &mut real_lab, budget));
-
         // Without branches, the runs of the shrinking give the explanation.
         let explanation = match &mut branching {
             Some(branching) => odds::of_test(&spec, symptom, branching, budget)?,
@@ -246,8 +246,7 @@ impl SmallTest {
             run,
             tries,
             difference,
-            real_tries,
-            has_real_counterpart,
+            real_tries: None,
             is_out_of_time,
             explanation,
             spec,

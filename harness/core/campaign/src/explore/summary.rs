@@ -167,7 +167,7 @@ impl SearchReport {
         self.missed_election.map(|missed| format!("warning: {missed}")).into_iter().chain(of_runs)
     }
 
-    fn defect(&self, number: usize, Defect { signs, small, real_tries }: &Defect) -> Vec<String> {
+    fn defect(&self, number: usize, Defect { signs, small, real_tries, has_real_counterpart }: &Defect) -> Vec<String> {
         let first = &signs[0];
         let runs: u64 = signs.iter().map(|sign| sign.runs).sum();
         let mut lines = vec![
@@ -218,9 +218,9 @@ impl SearchReport {
             lines.push(width::command("  the time ran out, so it may need fewer faults; try", &shrink(&small.run)));
         }
 
-        match small.real_tries {
+        match *real_tries {
             Some(tries) => lines.push(format!("  {}", confirmation(tries))),
-            None if small.has_real_counterpart => {
+            None if *has_real_counterpart => {
                 let replay = format!("{} replay {} --real", program::name(), quoted(&small.run));
                 lines.push(width::command("  not tried on real processes; try", &replay));
             }

@@ -262,7 +262,7 @@ impl ShownDefect<'_> {
         let what = self.results.as_ref().map_or_else(reason, Results::headline);
 
         // A reader of a simulated failure wants to know first whether the simulation is to blame.
-        match self.record.small.as_ref().map_or(self.record.real_tries, |small| small.real_tries) {
+        match self.record.real_tries.or_else(|| self.record.small.as_ref()?.real_tries) {
             Some(tries) => format!("{what} {}.", capitalized(&summary::confirmation(tries))),
             None if self.is_of_simulated_programs() => format!("{what} It was not tried on real processes."),
             None => what,
