@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nix::libc;
+
 use crate::abi::TimerSignal;
 use crate::machine::MachineId;
-use crate::process::{ProcessId, ThreadId};
+use crate::process::{CpuClock, ProcessId, Processes, ThreadId};
 use crate::scheduler::Scheduler;
 use crate::time::{ClockKind, Deadline, Entry};
 use crate::timeline::Timeline;
@@ -13,26 +15,65 @@ use crate::wait::Source;
 
 /// A timer with a shorter interval is looked at only this often, and counts several expirations then.
 const MIN_INTERVAL: Duration = Duration::from_micros(100);
+/// The same for a timer of CPU time, at which Linux looks only at the ticks of its scheduler.
+const MIN_CPU_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TimerId(u64);
 
-/// All timers. One that is set has one entry in the agenda of the scheduler.
+/// All timers. One that is set has one entry in the agenda of the scheduler, or else counts CPU time.
 #[derive(Default)]
 pub(crate) struct Timers {
     all: BTreeMap<TimerId, Timer>,
     last_id: u64,
     /// The timers of alarm(2) and setitimer(2).
-    alarms: BTreeMap<ProcessId, TimerId>,
+    interval_timers: BTreeMap<(ProcessId, IntervalTimer), TimerId>,
     /// Those of timer_create(2), by the numbers that their process knows.
     numbered: BTreeMap<ProcessId, BTreeMap<i32, TimerId>>,
+    /// The ends of those that count CPU time and are set.
+    cpu_deadlines: BTreeMap<TimerId, CpuDeadline>,
+}
+
+/// The clock of a timer.
+#[derive(Clone, Copy)]
+pub(crate) enum TimerClock {
+    Machine(ClockKind),
+    Cpu(CpuClock),
+}
+
+#[derive(Clone, Copy)]
+struct CpuDeadline {
+    clock: CpuClock,
+    at: Duration,
+}
+
+/// One of the timers that each process has (setitimer(2)). The last two both count all its CPU time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum IntervalTimer {
+    Real,
+    Virtual,
+    Profiling,
+}
+
+impl IntervalTimer {
+    const ALL: [IntervalTimer; 3] = [IntervalTimer::Real, IntervalTimer::Virtual, IntervalTimer::Profiling];
+
+    pub(crate) fn of(which: i32) -> Option<IntervalTimer> {
+        match which {
+            libc::ITIMER_REAL => Some(IntervalTimer::Real),
+            libc::ITIMER_VIRTUAL => Some(IntervalTimer::Virtual),
+            libc::ITIMER_PROF => Some(IntervalTimer::Profiling),
+            _ => None,
+        }
+    }
 }
 
 struct Timer {
     machine: MachineId,
-    /// The clock of its absolute times; none for one of CPU time, which never expires.
-    clock: Option<ClockKind>,
+    /// The clock of its absolute times.
+    clock: TimerClock,
     effect: Effect,
+    /// Its end, if it is set and counts the time of its machine.
     deadline: Option<Deadline>,
     interval: Duration,
     /// The expirations since it was set or read.
@@ -52,6 +93,12 @@ pub(crate) enum Effect {
     Signal(ProcessId, Option<ThreadId>, TimerSignal),
 }
 
+/// A timer of CPU time whose effect is due.
+pub(crate) struct Expired {
+    pub timer: TimerId,
+    pub effect: Effect,
+}
+
 /// The times of a timer, as programs read and write them.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Setting {
@@ -61,7 +108,7 @@ pub(crate) struct Setting {
 }
 
 impl Timers {
-    pub(crate) fn add(&mut self, machine: MachineId, clock: Option<ClockKind>, effect: Effect) -> TimerId {
+    pub(crate) fn add(&mut self, machine: MachineId, clock: TimerClock, effect: Effect) -> TimerId {
         self.last_id += 1;
         let id = TimerId(self.last_id);
 
@@ -82,6 +129,7 @@ impl Timers {
     pub(crate) fn remove(&mut self, scheduler: &mut Scheduler, id: TimerId) {
         let timer = self.all.remove(&id).expect("a timer has one owner, which removes it once");
         scheduler.cancel_timer(timer.entry);
+        self.cpu_deadlines.remove(&id);
     }
 
     fn timer_mut(&mut self, id: TimerId) -> &mut Timer {
@@ -94,14 +142,20 @@ impl Timers {
 
     // ---- the timers of processes
 
-    /// Returns the timer that sends SIGALRM to a process.
-    pub(crate) fn alarm_of(&mut self, process: ProcessId, machine: MachineId) -> TimerId {
-        if let Some(known) = self.alarms.get(&process) {
+    pub(crate) fn interval_timer(&mut self, process: ProcessId, machine: MachineId, which: IntervalTimer) -> TimerId {
+        if let Some(known) = self.interval_timers.get(&(process, which)) {
             return *known;
         }
 
-        let timer = self.add(machine, Some(ClockKind::Monotonic), Effect::Alarm(process));
-        self.alarms.insert(process, timer);
+        let cpu_clock = TimerClock::Cpu(CpuClock::Process(process));
+        let send = |signal| Effect::Signal(process, None, TimerSignal::of_interval_timer(signal));
+        let timer = match which {
+            IntervalTimer::Real => self.add(machine, TimerClock::Machine(ClockKind::Monotonic), Effect::Alarm(process)),
+            IntervalTimer::Virtual => self.add(machine, cpu_clock, send(libc::SIGVTALRM)),
+            IntervalTimer::Profiling => self.add(machine, cpu_clock, send(libc::SIGPROF)),
+        };
+
+        self.interval_timers.insert((process, which), timer);
         timer
     }
 
@@ -128,7 +182,7 @@ impl Timers {
         true
     }
 
-    /// Removes the timers that do not outlast a program. The alarm does (execve(2)).
+    /// Removes the timers that do not outlast a program. Those of setitimer(2) do (execve(2)).
     pub(crate) fn end_program(&mut self, scheduler: &mut Scheduler, process: ProcessId) {
         for timer in self.numbered.remove(&process).unwrap_or_default().into_values() {
             self.remove(scheduler, timer);
@@ -137,20 +191,24 @@ impl Timers {
 
     pub(crate) fn end_process(&mut self, scheduler: &mut Scheduler, process: ProcessId) {
         self.end_program(scheduler, process);
-        if let Some(alarm) = self.alarms.remove(&process) {
-            self.remove(scheduler, alarm);
+        for which in IntervalTimer::ALL {
+            if let Some(timer) = self.interval_timers.remove(&(process, which)) {
+                self.remove(scheduler, timer);
+            }
         }
     }
 
     // ---- times
 
-    pub(crate) fn setting(&self, timeline: &Timeline, id: TimerId) -> Setting {
+    pub(crate) fn setting(&self, timeline: &Timeline, processes: &Processes, id: TimerId) -> Setting {
         let Timer { machine, deadline, interval, .. } = self.all[&id];
-        let Some(deadline) = deadline else { return Setting { interval, value: Duration::ZERO } };
+        let left = match self.cpu_deadlines.get(&id) {
+            Some(CpuDeadline { clock, at }) => processes.read_cpu_clock(*clock).map(|used| at.saturating_sub(used)),
+            None => deadline.map(|deadline| timeline.clocks(machine).left_until(deadline, timeline.now())),
+        };
 
         // Zero would say that it is not set.
-        let left = timeline.clocks(machine).left_until(deadline, timeline.now());
-        Setting { interval, value: left.max(Duration::from_micros(1)) }
+        Setting { interval, value: left.map_or(Duration::ZERO, |left| left.max(Duration::from_micros(1))) }
     }
 
     /// Sets a timer, and returns its earlier setting.
@@ -158,21 +216,30 @@ impl Timers {
         &mut self,
         scheduler: &mut Scheduler,
         timeline: &Timeline,
+        processes: &Processes,
         id: TimerId,
         setting: Setting,
         is_absolute: bool,
     ) -> Setting {
-        let before = self.setting(timeline, id);
-        let timer = self.timer_mut(id);
+        let before = self.setting(timeline, processes, id);
+        let timer = self.all.get_mut(&id).expect("it has a setting");
 
         timer.interval = setting.interval;
         timer.expirations = 0;
-        timer.deadline = match timer.clock {
-            None => None,
-            Some(_) if setting.value.is_zero() => None,
-            Some(clock) if is_absolute => Some(Deadline { clock, at: setting.value }),
-            Some(_) => Some(timeline.clocks(timer.machine).after(setting.value, timeline.now())),
-        };
+        timer.deadline = None;
+        self.cpu_deadlines.remove(&id);
+
+        match timer.clock {
+            _ if setting.value.is_zero() => {}
+            TimerClock::Machine(clock) if is_absolute => timer.deadline = Some(Deadline { clock, at: setting.value }),
+            TimerClock::Machine(_) => {
+                timer.deadline = Some(timeline.clocks(timer.machine).after(setting.value, timeline.now()));
+            }
+            TimerClock::Cpu(clock) => {
+                let start = processes.read_cpu_clock(clock).filter(|_| !is_absolute).unwrap_or_default();
+                self.cpu_deadlines.insert(id, CpuDeadline { clock, at: start + setting.value });
+            }
+        }
 
         timer.plan(scheduler, timeline, id, Duration::ZERO);
         before
@@ -194,14 +261,29 @@ impl Timers {
             return Effect::None;
         };
 
-        let interval = timer.interval.as_nanos();
-        let count = 1 + late.as_nanos().checked_div(interval).unwrap_or(0);
-        let next = Deadline { at: deadline.at + Duration::from_nanos((count * interval) as u64), ..deadline };
-
-        timer.expirations += count as u64;
-        timer.deadline = if interval == 0 { None } else { Some(next) };
+        timer.deadline =
+            timer.expire(late, timer.interval).map(|later| Deadline { at: deadline.at + later, ..deadline });
         timer.plan(scheduler, timeline, id, MIN_INTERVAL);
         timer.effect
+    }
+
+    /// Lets the timers expire whose CPU time a thread has used up.
+    pub(crate) fn look_at_cpu_time(&mut self, processes: &Processes, thread: ThreadId) -> Vec<Expired> {
+        let mut expired = Vec::new();
+
+        self.cpu_deadlines.retain(|id, CpuDeadline { clock, at }| {
+            let used =
+                processes.cpu_clocks_of(thread).contains(clock).then(|| processes.read_cpu_clock(*clock)).flatten();
+            let Some(late) = used.and_then(|used| used.checked_sub(*at)) else { return true };
+
+            let timer = self.all.get_mut(id).expect("a timer that is removed has no deadline");
+            expired.push(Expired { timer: *id, effect: timer.effect });
+
+            let later = timer.expire(late, timer.interval.max(MIN_CPU_INTERVAL));
+            *at += later.unwrap_or_default();
+            later.is_some()
+        });
+        expired
     }
 
     /// Counts an expiration that sends no signal, or else begins the count for a new signal (timer_getoverrun(2)).
@@ -224,6 +306,19 @@ impl Timers {
 }
 
 impl Timer {
+    /// Counts the expirations up to a time that is so long after its deadline. Returns the time from that deadline to the next
+    /// one, if it repeats, which it then does with this period.
+    fn expire(&mut self, late: Duration, period: Duration) -> Option<Duration> {
+        if self.interval.is_zero() {
+            self.expirations += 1;
+            return None;
+        }
+
+        let count = 1 + late.as_nanos() / period.as_nanos();
+        self.expirations += count as u64;
+        Some(Duration::from_nanos((count * period.as_nanos()) as u64))
+    }
+
     fn plan(&mut self, scheduler: &mut Scheduler, timeline: &Timeline, id: TimerId, least_wait: Duration) {
         scheduler.cancel_timer(self.entry.take());
         let Some(deadline) = self.deadline else { return };

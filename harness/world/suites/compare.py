@@ -17,13 +17,10 @@ import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from suites import HERE, SUITES, Command, Results, Suite
 
 NOBODY = 65534
-
-DIFFERENCES: list[dict[str, Any]] = tomllib.loads((HERE / "differences.toml").read_text())["difference"]
 
 # The real seconds after which a run is given up. The tests that it has not finished are then run again.
 PATIENCE = 900
@@ -32,6 +29,25 @@ NAMESPACES = ["unshare", "--map-root-user", "--net", "--ipc", "--uts", "--pid", 
 
 # The shell stays, since the first process of a namespace ignores most signals.
 WITH_LOOPBACK = ["sh", "-c", 'ip link set lo up && "$@"; exit', "sh"]
+
+
+@dataclass
+class Difference:
+    """An entry of `differences.toml`."""
+
+    reason: str
+    never_ends: bool
+    patterns: dict[str, list[str]]
+    """For each suite, those of its tests."""
+
+    def names(self, suite: Suite, unit: str, test: str) -> bool:
+        return any(fnmatch.fnmatchcase(f"{unit} {test}", pattern) for pattern in self.patterns.get(suite.name, []))
+
+
+DIFFERENCES = [
+    Difference(entry.pop("reason"), entry.pop("never-ends", False), entry)
+    for entry in tomllib.loads((HERE / "differences.toml").read_text())["difference"]
+]
 
 
 @dataclass
@@ -56,7 +72,8 @@ class Bench:
         passed = [test for test, ending in self.on_linux(unit).items() if ending == "pass"]
 
         # A test that is known never to end counts as a difference, and nobody waits for it.
-        wanted = [test for test in passed if not difference_of(self.suite, unit, test).get("never-ends")]
+        endless = [difference for difference in DIFFERENCES if difference.never_ends]
+        wanted = [test for test in passed if not any(it.names(self.suite, unit, test) for it in endless)]
         endings = self.in_world(unit, wanted)
 
         differing = [test for test in passed if endings.get(test) != "pass"]
@@ -121,16 +138,8 @@ def run_as_ordinary_user(command: Command, scratch: Path) -> str:
         return output.read()
 
 
-def difference_of(suite: Suite, unit: str, test: str) -> dict[str, Any]:
-    """Returns the entry of `differences.toml` that names a test, or an empty one."""
-    for difference in DIFFERENCES:
-        if any(fnmatch.fnmatchcase(f"{unit} {test}", pattern) for pattern in difference.get(suite.name, [])):
-            return difference
-    return {}
-
-
 def reason_of(suite: Suite, unit: str, test: str) -> str | None:
-    return difference_of(suite, unit, test).get("reason")
+    return next((difference.reason for difference in DIFFERENCES if difference.names(suite, unit, test)), None)
 
 
 def section(suite: Suite, comparisons: list[Comparison]) -> str:
@@ -181,6 +190,10 @@ def main() -> int:
     work = arguments.work.resolve()
     (work / "logs").mkdir(parents=True, exist_ok=True)
     work.chmod(0o755)
+
+    # Without root, a simulated command can write only below folders that its user owns.
+    if os.geteuid() == 0:
+        os.chown(work, NOBODY, NOBODY)
     grudge = Path(shutil.copy(arguments.grudge, work / "grudge"))
 
     unexplained = []

@@ -4,6 +4,7 @@ import re
 import shlex
 import shutil
 import subprocess
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -18,6 +19,17 @@ class Results:
     """`pass`, `fail` or `skip`, by the names of tests."""
     running: str | None = None
     """The test that has begun last."""
+
+    @classmethod
+    def of_marks(cls, output: str, ending_of: Callable[[str], str]) -> "Results":
+        """Reads lines of the forms `@@ begin TEST` and `@@ WORD TEST`. A test that has failed once stays failed."""
+        results = cls()
+        for word, test in re.findall(r"^@@ (\w+) (\S+)$", output, re.MULTILINE):
+            if word == "begin":
+                results.running = test
+            elif results.endings.get(test) != "fail":
+                results.endings[test] = ending_of(word)
+        return results
 
 
 @dataclass
@@ -61,13 +73,7 @@ class CPython:
         return Command(words, scratch)
 
     def read(self, output: str) -> Results:
-        results = Results()
-        for word, test in re.findall(r"^@@ (\w+) (\S+)$", output, re.MULTILINE):
-            if word == "begin":
-                results.running = test
-            elif results.endings.get(test) != "fail":
-                results.endings[test] = word
-        return results
+        return Results.of_marks(output, lambda word: word)
 
 
 class Go:
@@ -90,8 +96,6 @@ class Go:
 
         # Some tests compile programs. The run on Linux fills this, so that the world need not do that again after each halt.
         self.cache = work / "go-cache"
-        self.cache.mkdir(exist_ok=True)
-        self.cache.chmod(0o1777)
 
     def all_units(self) -> list[str]:
         return output_of(["go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "std"]).split()
@@ -193,14 +197,7 @@ class Ltp:
         # 4 is a warning: the root of a user namespace cannot protect a test from the killer of processes that use much memory.
         # 32 says that a test lacks something, such as a device.
         endings = {"0": "pass", "4": "pass", "32": "skip", "36": "skip"}
-
-        results = Results()
-        for word, test in re.findall(r"^@@ (\w+) (\S+)$", output, re.MULTILINE):
-            if word == "begin":
-                results.running = test
-            else:
-                results.endings[test] = endings.get(word, "fail")
-        return results
+        return Results.of_marks(output, lambda status: endings.get(status, "fail"))
 
 
 Suite = CPython | Go | Libuv | Ltp

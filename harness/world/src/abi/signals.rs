@@ -1,5 +1,7 @@
 //! The structures of signals.
 
+use nix::libc;
+
 use super::plain::structures;
 
 /// A set of signals, in which signal n is bit n - 1.
@@ -59,5 +61,27 @@ structures! {
         first: u64,
         flags: u32,
         count: u32,
+    }
+}
+
+impl TimerSignal {
+    /// Describes the signal of a timer of setitimer(2) while it is queued. Linux marks it as its own, which no other process may
+    /// do. So it is sent as that of a timer with a negative number, and [corrected](SignalInfo::unmask_interval_timer) later.
+    pub(crate) fn of_interval_timer(signal: i32) -> TimerSignal {
+        TimerSignal { signal, code: libc::SI_TIMER, timer: -signal, ..TimerSignal::default() }
+    }
+}
+
+impl SignalInfo {
+    /// Returns the number of the timer that has sent it. That lies where the id of a child does.
+    pub(crate) fn timer(&self) -> Option<i32> {
+        (self.head.code == libc::SI_TIMER).then_some(self.head.child)
+    }
+
+    /// Makes the signal of a timer of setitimer(2) look as on Linux. Go counts no other for its profiles.
+    pub(crate) fn unmask_interval_timer(&mut self) {
+        if self.timer().is_some_and(i32::is_negative) {
+            self.head = ChildStatus { signal: self.head.signal, code: libc::SI_KERNEL, ..ChildStatus::default() };
+        }
     }
 }

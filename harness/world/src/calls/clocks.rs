@@ -16,7 +16,7 @@ use crate::wait::{OnSignal, Wait};
 /// The time by which Linux lets a sleep be late (`PR_SET_TIMERSLACK`).
 const USUAL_SLACK: Duration = Duration::from_micros(50);
 
-pub(super) fn read(processes: &Processes, call: &Call, clock: i32, place: Pointer<Timespec>) -> CallResult {
+pub(super) fn read(processes: &mut Processes, call: &Call, clock: i32, place: Pointer<Timespec>) -> CallResult {
     if let Some(kind) = ClockKind::of(clock) {
         call.tracee.write(place, &time::timespec(call.read_clock(kind)))?;
         return Ok(Outcome::Idle(0));
@@ -27,16 +27,9 @@ pub(super) fn read(processes: &Processes, call: &Call, clock: i32, place: Pointe
     Ok(Outcome::DONE)
 }
 
-fn cpu_time(processes: &Processes, call: &Call, clock: i32) -> Result<Duration, Errno> {
-    // A negative id is the CPU time of a thread or process (clock_getcpuclockid(3)); the caller's own stands for it.
-    const OF_THREAD: i32 = 4;
-
-    match clock {
-        libc::CLOCK_THREAD_CPUTIME_ID => Ok(processes.thread(call.thread).cpu_time()),
-        ..0 if clock & OF_THREAD != 0 => Ok(processes.thread(call.thread).cpu_time()),
-        libc::CLOCK_PROCESS_CPUTIME_ID | ..0 => Ok(processes.process(call.process).cpu_time()),
-        _ => Err(Errno::EINVAL),
-    }
+fn cpu_time(processes: &mut Processes, call: &Call, clock: i32) -> Result<Duration, Errno> {
+    let clock = processes.find_cpu_clock(call.thread, clock);
+    clock.and_then(|clock| processes.read_cpu_clock(clock)).ok_or(Errno::EINVAL)
 }
 
 pub(super) fn read_time_of_day(call: &Call, place: Pointer<Timeval>, zone: Pointer<Timezone>) -> CallResult {
@@ -45,7 +38,12 @@ pub(super) fn read_time_of_day(call: &Call, place: Pointer<Timeval>, zone: Point
     Ok(Outcome::Idle(0))
 }
 
-pub(super) fn tell_resolution(processes: &Processes, call: &Call, clock: i32, place: Pointer<Timespec>) -> CallResult {
+pub(super) fn tell_resolution(
+    processes: &mut Processes,
+    call: &Call,
+    clock: i32,
+    place: Pointer<Timespec>,
+) -> CallResult {
     if ClockKind::of(clock).is_none() {
         cpu_time(processes, call, clock)?;
     }

@@ -16,6 +16,14 @@ use crate::time::{self, ClockKind};
 /// The most random bytes of one call.
 const MAX_RANDOM_BYTES: usize = 32 << 20;
 
+/// Handles getrandom(2). All its sources are the same here.
+pub(super) fn get_random(machines: &mut Machines, call: &Call, buffer: Buffer, flags: u32) -> CallResult {
+    if flags & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    fill_randomly(machines, call, &[buffer])
+}
+
 pub(super) fn fill_randomly(machines: &mut Machines, call: &Call, buffers: &[Buffer]) -> CallResult {
     let mut bytes = vec![0; Buffer::total(buffers).min(MAX_RANDOM_BYTES)];
     machines.random(call.machine).fill_bytes(&mut bytes);

@@ -9,11 +9,8 @@ use crate::descriptor::Kind;
 use crate::process::Processes;
 use crate::scheduler::Scheduler;
 use crate::time::{self, ClockKind};
-use crate::timeline::Timeline;
-use crate::timers::{Effect, Setting, TimerId, Timers};
+use crate::timers::{Effect, IntervalTimer, Setting, TimerClock, TimerId, Timers};
 use crate::world::World;
-
-const CPU_TIMER: &str = "a timer of CPU time";
 
 /// A timer, as a call names it.
 #[derive(Clone, Copy)]
@@ -24,17 +21,10 @@ pub(super) enum Timer {
     Open(Fd),
 }
 
-/// Handles getitimer(2). The timers of CPU time never expire.
-pub(super) fn get_interval(
-    timers: &mut Timers,
-    timeline: &Timeline,
-    call: &Call,
-    which: i32,
-    place: Pointer<Itimerval>,
-) -> CallResult {
-    let timer = timers.alarm_of(call.process, call.machine);
-    let setting = if which == libc::ITIMER_REAL { timers.setting(timeline, timer) } else { Setting::default() };
-    tell_interval(call, place, setting)
+/// Handles getitimer(2).
+pub(super) fn get_interval(world: &mut World, call: &Call, which: i32, place: Pointer<Itimerval>) -> CallResult {
+    let timer = find_interval_timer(&mut world.timers, call, which)?;
+    tell_interval(call, place, world.timers.setting(&world.timeline, &world.processes, timer))
 }
 
 /// Handles setitimer(2).
@@ -45,18 +35,15 @@ pub(super) fn set_interval(
     new: Pointer<Itimerval>,
     old: Pointer<Itimerval>,
 ) -> CallResult {
-    let timer = world.timers.alarm_of(call.process, call.machine);
-    if !(libc::ITIMER_REAL..=libc::ITIMER_PROF).contains(&which) {
-        return Err(Errno::EINVAL.into());
-    }
-    if which != libc::ITIMER_REAL {
-        call.ignore(CPU_TIMER);
-        return tell_interval(call, old, Setting::default());
-    }
-
+    let timer = find_interval_timer(&mut world.timers, call, which)?;
     let Itimerval { interval, value } = call.tracee.read_optional(new)?.unwrap_or_default();
     let setting = Setting { interval: time::of_timeval(interval)?, value: time::of_timeval(value)? };
-    tell_interval(call, old, world.timers.set(&mut world.scheduler, &world.timeline, timer, setting, false))
+    tell_interval(call, old, world.set_timer(timer, setting, false))
+}
+
+fn find_interval_timer(timers: &mut Timers, call: &Call, which: i32) -> Result<TimerId, Errno> {
+    let which = IntervalTimer::of(which).ok_or(Errno::EINVAL)?;
+    Ok(timers.interval_timer(call.process, call.machine, which))
 }
 
 fn tell_interval(call: &Call, place: Pointer<Itimerval>, Setting { interval, value }: Setting) -> CallResult {
@@ -86,12 +73,13 @@ pub(super) fn create(
         _ => Effect::Signal(call.process, None, info),
     };
 
-    if ClockKind::of(clock).is_none() {
-        call.ignore(CPU_TIMER);
-    }
+    let clock = match ClockKind::of(clock) {
+        Some(kind) => TimerClock::Machine(kind),
+        None => TimerClock::Cpu(processes.find_cpu_clock(call.thread, clock).ok_or(Errno::EINVAL)?),
+    };
 
     call.tracee.write(place, &number)?;
-    let timer = timers.add(call.machine, ClockKind::of(clock), effect);
+    let timer = timers.add(call.machine, clock, effect);
     timers.give_number(call.process, number, timer);
     Ok(Outcome::DONE)
 }
@@ -107,8 +95,9 @@ pub(super) fn delete(timers: &mut Timers, scheduler: &mut Scheduler, call: &Call
 }
 
 pub(super) fn create_timerfd(timers: &mut Timers, call: &mut Call, clock: i32, flags: i32) -> CallResult {
+    let clock = ClockKind::of(clock).ok_or(Errno::EINVAL)?;
     let descriptor = call.execute_for_descriptor()?;
-    let timer = timers.add(call.machine, ClockKind::of(clock), Effect::None);
+    let timer = timers.add(call.machine, TimerClock::Machine(clock), Effect::None);
 
     let description = call.descriptors.add(descriptor, Kind::Timer(timer), flags);
     timers.set_effect(timer, Effect::Notify(description.source()));
@@ -117,7 +106,7 @@ pub(super) fn create_timerfd(timers: &mut Timers, call: &mut Call, clock: i32, f
 
 pub(super) fn get(world: &mut World, call: &Call, timer: Timer, place: Pointer<Itimerspec>) -> CallResult {
     let timer = find(world, call, timer)?;
-    tell(call, place, world.timers.setting(&world.timeline, timer))
+    tell(call, place, world.timers.setting(&world.timeline, &world.processes, timer))
 }
 
 pub(super) fn set(
@@ -133,7 +122,7 @@ pub(super) fn set(
     let setting = Setting { interval: time::of_timespec(interval)?, value: time::of_timespec(value)? };
 
     let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-    tell(call, old, world.timers.set(&mut world.scheduler, &world.timeline, timer, setting, is_absolute))
+    tell(call, old, world.set_timer(timer, setting, is_absolute))
 }
 
 fn find(world: &mut World, call: &Call, timer: Timer) -> Result<TimerId, CallError> {

@@ -2,23 +2,24 @@
 
 use std::fmt::Write;
 use std::fs::File;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::sys::{list_of, mask_of};
 use super::{content, network};
 use crate::abi::bytes_of;
 use crate::calls::Call;
+use crate::process::Process;
 use crate::scheduler::ThreadState;
-use crate::tracee::addresses_of;
+use crate::tracee::{addresses_of, vdso};
 use crate::world::World;
 
 /// The memory that every process claims to use, in pages.
 const RESIDENT_PAGES: u64 = 4_096;
 
 /// The files and folders of a process that the kernel fills as it should.
-const STEADY: [&str; 15] = [
+const STEADY: [&str; 14] = [
     "attr",
-    "maps",
     "cmdline",
     "environ",
     "comm",
@@ -71,6 +72,7 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
         _ if call.is_of_harness => return None,
         ["net", name] => network::file(world, call, name),
         [name, ..] if STEADY.contains(name) => return None,
+        ["maps"] => return Some(mappings(owner?.0)?),
         ["auxv"] => return Some(bytes_of(&owner?.0.image().auxiliary).to_vec()),
         ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
         ["cgroup"] => "0::/\n".to_owned(),
@@ -78,7 +80,7 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
         ["mountinfo"] => MOUNT_INFO.to_owned(),
         ["io"] => TRANSFERS.map(|name| format!("{name}: 0\n")).concat(),
         ["fdinfo", _] => descriptor_info(&content(real)),
-        ["smaps"] => usage_of_mappings(&thread?.tracee().proc_file("maps").ok()?),
+        ["smaps"] => usage_of_mappings(&String::from_utf8_lossy(&mappings(owner?.0)?)),
         ["smaps_rollup"] => format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_PAGES)),
         ["oom_score" | "oom_adj" | "wchan"] => "0\n".to_owned(),
         ["cpuset"] => "/\n".to_owned(),
@@ -137,6 +139,34 @@ fn status(real: &str, state: Option<&str>, processors: u32) -> String {
 fn descriptor_info(real: &str) -> String {
     let steady = real.lines().filter(|line| line.starts_with("pos:") || line.starts_with("flags:"));
     steady.flat_map(|line| [line, "\n"]).chain(["mnt_id:\t1\n"]).collect()
+}
+
+/// Rewrites proc_pid_maps(5). The world's pages get the names of the kernel's, whose place they have taken.
+fn mappings(process: &Process) -> Option<Vec<u8>> {
+    let real = std::fs::read(format!("/proc/{}/maps", process.pid())).ok()?;
+    let pages = process.image().pages();
+    let object = pages.start + vdso::OBJECT as u64;
+
+    // The kernel pads a line to this width before its name.
+    let line_of = |addresses: Range<u64>, rights: &str, name: &str| {
+        format!("{:<73}{name}\n", format!("{:x}-{:x} {rights} 00000000 00:00 0", addresses.start, addresses.end))
+    };
+
+    let mut maps = Vec::with_capacity(real.len());
+    for line in real.split_inclusive(|byte| *byte == b'\n') {
+        let text = String::from_utf8_lossy(line);
+        if addresses_of(&text).as_ref() == Some(&pages) {
+            maps.extend(line_of(pages.start..object, "r--p", "[vvar]").bytes());
+            maps.extend(line_of(object..pages.end, "r-xp", "[vdso]").bytes());
+        } else if let Some((unnamed, _)) =
+            text.split_once(" [vdso]").or(text.split_once(" [vvar")).filter(|_| !text.contains('/'))
+        {
+            maps.extend(format!("{} \n", unnamed.trim_end()).bytes());
+        } else {
+            maps.extend(line);
+        }
+    }
+    Some(maps)
 }
 
 /// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many pages resident.

@@ -6,13 +6,18 @@ use nix::unistd::{Pid, getpgid};
 
 use super::{ProcessId, Processes, ThreadId};
 use crate::halt::Halt;
-use crate::tracee::Tracee;
+use crate::tracee::{Status, Tracee};
 
 impl Processes {
     /// Returns the parent of a process, unless that is the world itself.
     pub(crate) fn parent_of(&self, id: ProcessId) -> Result<Option<ProcessId>, Halt> {
-        let parent = Tracee(self.process(id).pid).status()?.ids("PPid").first().copied().map(Pid::from_raw);
-        Ok(self.processes.iter().find(|(_, other)| Some(other.pid) == parent).map(|(parent, _)| *parent))
+        Ok(self.parent_in(&Tracee(self.process(id).pid).status()?))
+    }
+
+    /// Does the same for the process with this status.
+    pub(crate) fn parent_in(&self, status: &Status) -> Option<ProcessId> {
+        let parent = status.ids("PPid").first().copied().map(Pid::from_raw);
+        self.processes.iter().find(|(_, other)| Some(other.pid) == parent).map(|(parent, _)| *parent)
     }
 
     /// Returns the processes that one of them can see, oldest first.
@@ -36,7 +41,7 @@ impl Processes {
     }
 
     /// Keeps the start of a process that is about to end. The end of an init ends all that is known of its container.
-    pub(crate) fn remember_start(&mut self, id: ProcessId) {
+    pub(crate) fn remember_start(&mut self, id: ProcessId, status: &Status) {
         let process = self.process(id);
         let container = process.container();
         let started = process.started;
@@ -44,8 +49,8 @@ impl Processes {
 
         if process.is_init {
             self.starts_of_ended.retain(|(other, _), _| *other != container);
-        } else if let Some(own_id) = self.thread_mut(process.threads[0]).id_at(depth) {
-            self.starts_of_ended.insert((container, own_id), started);
+        } else if let Some(own_id) = status.ids("NSpid").get(depth) {
+            self.starts_of_ended.insert((container, *own_id), started);
         }
     }
 

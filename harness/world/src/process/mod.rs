@@ -1,5 +1,6 @@
 //! Processes and their threads.
 
+mod cpu_clock;
 mod family;
 mod fault_action;
 mod lookup;
@@ -18,6 +19,7 @@ use crate::abi::Sigaction;
 use crate::descriptor::Table;
 use crate::machine::MachineId;
 use crate::tracee::{Image, Tracee};
+pub(crate) use cpu_clock::CpuClock;
 pub(crate) use family::Death;
 use fault_action::FaultAction;
 pub(crate) use monitor::Monitor;
@@ -230,14 +232,5 @@ impl Processes {
     /// Returns all threads, in any order.
     pub(crate) fn tracees(&self) -> impl Iterator<Item = Tracee> {
         self.threads.values().map(Thread::tracee)
-    }
-
-    /// Counts time in which a thread has used the processor.
-    pub(crate) fn charge(&mut self, id: ThreadId, time: Duration) {
-        let thread = self.thread_mut(id);
-        thread.cpu_time += time;
-
-        let process = thread.process();
-        self.process_mut(process).cpu_time += time;
     }
 }

@@ -5,7 +5,7 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::{Death, ProcessId, Processes, Thread, ThreadId};
-use crate::abi::{SignalSet, TimerSignal};
+use crate::abi::{SignalInfo, SignalSet, TimerSignal};
 use crate::arch::CallRegisters;
 use crate::calls::Call;
 use crate::halt::Halt;
@@ -102,9 +102,7 @@ impl Processes {
     pub(crate) fn is_queued(&self, process: ProcessId, thread: Option<ThreadId>, info: &TimerSignal) -> bool {
         let thread = thread.unwrap_or(self.process(process).threads[0]);
         let queued = self.threads.get(&thread).and_then(|thread| thread.tracee().queued_signals().ok());
-
-        // The number of a timer lies where that of a child does.
-        queued.into_iter().flatten().any(|other| other.head.code == libc::SI_TIMER && other.head.child == info.timer)
+        queued.into_iter().flatten().any(|other| other.timer() == Some(info.timer))
     }
 
     /// Sends the signal of a timer to a process, or to one thread of it unless that has ended.
@@ -167,7 +165,8 @@ impl Processes {
         self.thread_mut(new).may_have_signal = self.thread(creator).may_have_signal;
     }
 
-    fn can_take(&self, scheduler: &Scheduler, id: ThreadId, signal: i32) -> bool {
+    /// Returns true if a thread could handle a signal now.
+    pub(crate) fn can_take(&self, scheduler: &Scheduler, id: ThreadId, signal: i32) -> bool {
         let can_run = !scheduler.is(id, ThreadState::Held) && !scheduler.is(id, ThreadState::Exited);
         can_run && self.thread(id).mask().is_ok_and(|mask| mask & signal_bit(signal) == 0)
     }
@@ -234,6 +233,9 @@ impl Processes {
                 info.user_time = 0;
                 info.system_time = 0;
             })?;
+        }
+        if signal == libc::SIGPROF || signal == libc::SIGVTALRM {
+            tracee.edit_signal(SignalInfo::unmask_interval_timer)?;
         }
         if signal == libc::SIGSEGV {
             self.process_mut(process).fault_action.take_if(|action| action.is_one_shot());

@@ -233,17 +233,16 @@ impl Thread {
 
     // ---- cycles
 
-    /// Counts an emulated instruction or a signal. Returns the time for which it has to sleep, if it has to give way.
-    pub(crate) fn note_trap(&mut self) -> Option<Duration> {
-        self.pace.note_trap()
-    }
-
     pub(crate) fn defer_signal(&mut self, signal: i32) {
         self.deferred_signal = signal;
     }
 
     pub(crate) fn take_deferred_signal(&mut self) -> i32 {
         std::mem::take(&mut self.deferred_signal)
+    }
+
+    pub(crate) fn is_spinning(&self) -> bool {
+        self.spin.is_some()
     }
 
     pub(crate) fn take_spin(&mut self) -> Option<Spin> {

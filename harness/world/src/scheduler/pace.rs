@@ -70,9 +70,9 @@ impl Pace {
         self.readings.in_series = self.readings.in_series.wrapping_add(count);
     }
 
-    /// Notes that it computes for long, after so many readings that are not counted yet.
-    pub(crate) fn note_computing(&mut self, uncounted: u32) {
-        self.readings.before_computing.get_or_insert(self.readings.since_wait.wrapping_add(uncounted));
+    /// Notes that it computes for long, after so many readings since its last wait.
+    pub(crate) fn note_computing(&mut self, readings: u32) {
+        self.readings.before_computing.get_or_insert(readings);
     }
 
     pub(crate) fn end_series_of_readings(&mut self) {

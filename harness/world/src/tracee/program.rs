@@ -1,6 +1,7 @@
 //! The start of a program: before its first instruction, it gets the world's clocks and random bytes.
 
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -73,8 +74,8 @@ pub(crate) struct Image {
     pub vdso: Vdso,
     /// Its auxiliary vector as it was changed (getauxval(3)).
     pub auxiliary: Vec<AuxiliaryEntry>,
-    /// The address of some memory that only the world uses.
-    spare: u64,
+    /// The address of the pages of the vDSO.
+    pages: u64,
 }
 
 impl Image {
@@ -119,18 +120,24 @@ impl Image {
             }
         }
         tracee.write_array(Pointer::new(start), &auxiliary).map_err(Halt::at(WRITE_STACK))?;
-        Ok(Image { vdso, auxiliary, spare: pages + vdso::SPARE as u64 })
+        Ok(Image { vdso, auxiliary, pages })
+    }
+
+    /// Returns the addresses of the world's pages.
+    pub(crate) fn pages(&self) -> Range<u64> {
+        self.pages..self.pages + vdso::LENGTH as u64
     }
 
     /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
     pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: Sigaction) -> Result<(), Halt> {
         let registers = tracee.registers()?;
-        tracee.write(Pointer::new(self.spare), &action).map_err(Halt::at("write the action for a signal"))?;
+        let spare = self.pages + vdso::SPARE as u64;
+        tracee.write(Pointer::new(spare), &action).map_err(Halt::at("write the action for a signal"))?;
 
         // The program's own code may lie in shared memory that even a tracer cannot write.
-        tracee.set_registers(&registers.at_instruction(self.spare + size_of_val(&action) as u64))?;
+        tracee.set_registers(&registers.at_instruction(spare + size_of_val(&action) as u64))?;
         let injector = Injector::begin(tracee)?;
-        injector.call(Sysno::rt_sigaction, [signal as u64, self.spare, 0, size_of::<u64>() as u64, 0, 0])?;
+        injector.call(Sysno::rt_sigaction, [signal as u64, spare, 0, size_of::<u64>() as u64, 0, 0])?;
         injector.end()?;
         tracee.set_registers(&registers)
     }

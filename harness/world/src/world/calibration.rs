@@ -28,35 +28,36 @@ impl World {
         self.calibrations.iter().rfind(|it| it.waits == thread.pace().waits() && it.thread == thread.tracee().name())
     }
 
-    /// Counts a reading that the world has answered. A thread that calibrates then leaves the processor for some time.
-    pub(super) fn note_reading(&mut self, id: ThreadId) {
+    /// Counts a reading that the world has answered. Returns the time that passes after it, if its thread calibrates.
+    pub(super) fn note_reading(&mut self, id: ThreadId) -> Option<Duration> {
         let earlier = self.processes.thread(id).pace().readings();
         self.processes.thread_mut(id).pace_mut().note_readings(1);
 
-        let Some(calibration) = self.calibration_of(id) else { return };
+        let calibration = self.calibration_of(id)?;
 
         // The stretch may have much other work, such as the start of an interpreter. That suffers less if each call ends the growth.
         let doublings = if calibration.makes_calls { earlier.since_wait } else { earlier.in_series };
-        let time = SHORTEST_TIME * (1 << (doublings % PERIOD));
-
-        self.processes.charge(id, time);
-        self.hold_back(id, time);
+        Some(SHORTEST_TIME * (1 << (doublings % PERIOD)))
     }
 
     /// Notes that the running thread has computed for a noticeable real time.
     pub(super) fn note_computing(&mut self, id: ThreadId) {
+        let readings = self.readings_since_wait(id);
+        self.processes.thread_mut(id).pace_mut().note_computing(readings);
+    }
+
+    /// Includes those that a thread has made since its last stop.
+    fn readings_since_wait(&self, id: ThreadId) -> u32 {
         let uncounted = self.processes.process_of(id).image().vdso.readings();
-        self.processes.thread_mut(id).pace_mut().note_computing(uncounted);
+        self.processes.thread(id).pace().readings().since_wait.wrapping_add(uncounted)
     }
 
     /// Records the stretch of a thread that has computed beyond its limit, if time that passes there might end its loop.
     pub(super) fn suspect_calibration(&mut self, id: ThreadId) {
         let thread = self.processes.thread(id);
-        let uncounted = self.processes.process_of(id).image().vdso.readings();
-        let readings = thread.pace().readings();
 
         // A loop that grows has had a long round before its last one, and a reading after that. One that spins has not.
-        if readings.before_computing.is_none_or(|before| before == readings.since_wait.wrapping_add(uncounted)) {
+        if thread.pace().readings().before_computing.is_none_or(|before| before == self.readings_since_wait(id)) {
             return;
         }
 

@@ -223,8 +223,9 @@ impl World {
     }
 
     fn bury(&mut self, id: ProcessId, death: Death) -> Result<(), Halt> {
-        let parent = self.processes.parent_of(id)?;
-        self.processes.remember_start(id);
+        let status = Tracee(self.processes.process(id).pid()).status()?;
+        let parent = self.processes.parent_in(&status);
+        self.processes.remember_start(id, &status);
         self.processes.process(id).die(death)?;
 
         let is_own_end = matches!(death, Death::Resumed(..));

@@ -6,6 +6,7 @@ mod life;
 mod mappings;
 mod requests;
 mod running;
+mod timers;
 mod trace;
 mod turn;
 
@@ -33,7 +34,7 @@ use crate::settings::Settings;
 use crate::storage::Storage;
 use crate::subscriptions::Subscriptions;
 use crate::timeline::Timeline;
-use crate::timers::{Effect, TimerId, Timers};
+use crate::timers::Timers;
 use crate::tracee::{Processor, Ticker};
 use crate::wait::Source;
 
@@ -201,25 +202,6 @@ impl World {
         self.harness.subscriptions.publish(&mut self.scheduler, &connected, self.storage.activity());
         self.storage.end_step();
         Ok(())
-    }
-
-    /// Does what follows from a look at a timer.
-    fn apply(&mut self, timer: TimerId, effect: Effect) {
-        let World { scheduler, processes, timers, .. } = self;
-        match effect {
-            Effect::None => {}
-            Effect::Notify(source) => scheduler.notify(source),
-            Effect::Alarm(process) => processes.send_signal(scheduler, process, libc::SIGALRM),
-            Effect::Signal(process, thread, info) => {
-                // A timer has at most one signal in the queue.
-                let is_overrun = processes.is_queued(process, thread, &info);
-                timers.note_signal(timer, is_overrun);
-
-                if !is_overrun {
-                    processes.queue_signal(scheduler, process, thread, &info);
-                }
-            }
-        }
     }
 
     /// Sends SIGINT to the harness. The rest of the run does not repeat.

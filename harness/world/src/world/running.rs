@@ -7,7 +7,7 @@ use syscalls::Sysno;
 
 use super::World;
 use crate::arch::spin::{self, Arrival};
-use crate::arch::{self, CallRegisters, quick_poll};
+use crate::arch::{self, CallRegisters, quick_poll, stepping};
 use crate::halt::Halt;
 use crate::process::{Spin, ThreadId};
 use crate::time::ClockKind;
@@ -26,16 +26,25 @@ impl World {
     pub(super) fn run_to_stop(&mut self, id: ThreadId, signal: i32) -> Result<Option<Stop>, Halt> {
         self.show_clocks(id);
 
+        // The signal of a timer of CPU time comes within the computation that follows, or else at the next stop.
+        let mut expired = self.timers.look_at_cpu_time(&self.processes, id);
+        let mut arrival = None;
+        if !expired.is_empty() && signal == 0 && self.is_before_computation(id)? {
+            arrival = self.step_into_computation(id)?.map(Arrival::At);
+            self.apply_expired(id, std::mem::take(&mut expired));
+        }
+
         let thread = self.processes.thread_mut(id);
         let (arrival, slept) = match thread.take_spin() {
             Some(Spin { cycle, slept }) => (spin::go_round(thread.tracee(), cycle)?, slept),
-            None => (None, Duration::ZERO),
+            None => (arrival, Duration::ZERO),
         };
         let (arrival, slept) = match arrival {
             Some(arrival) => (arrival, slept),
             None => (self.run_freely(id, signal)?, Duration::ZERO),
         };
         self.count_readings(id);
+        self.apply_expired(id, expired);
 
         match arrival {
             Arrival::At(stop) => Ok(Some(stop)),
@@ -43,6 +52,7 @@ impl World {
             Arrival::In(cycle) => {
                 let sleep = (slept / 4).clamp(FIRST_SPIN_SLEEP, MAX_SPIN_SLEEP);
                 self.processes.thread_mut(id).set_spin(Spin { cycle, slept: slept + sleep });
+                self.processes.charge(id, sleep);
                 self.scheduler.suspend(id, Some(self.timeline.now() + sleep));
                 Ok(None)
             }
@@ -84,7 +94,7 @@ impl World {
                 Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
                 Some(stop) if self.pass_breakpoint(id, stop)? => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
-                None if !can_be_interrupted || !spin::can_examine(tracee)? => continue,
+                None if !can_be_interrupted || !stepping::can_step(tracee)? => continue,
                 None => match self.look_for_cycle(id)? {
                     Some(Arrival::At(stop)) if self.pass_breakpoint(id, stop)? => {}
                     Some(arrival) => return Ok(arrival),
@@ -96,7 +106,7 @@ impl World {
     }
 
     /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
-    fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
+    pub(super) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
         if stop != Stop::Signal(libc::SIGTRAP) {
             return Ok(false);
         }

@@ -49,10 +49,6 @@ impl World {
         self.scheduler.is(id, ThreadState::Running) && !self.processes.process_of(id).stands_still()
     }
 
-    fn is_waiting(&self, id: ThreadId) -> bool {
-        self.scheduler.is(id, ThreadState::Waiting)
-    }
-
     fn explain(&self, id: ThreadId, halt: Halt) -> Halt {
         if halt.is_about_lost_process() && self.processes.has_thread(id) { Halt::Killed(self.place(id)) } else { halt }
     }
@@ -194,16 +190,14 @@ impl World {
 
         let was_idle = matches!(outcome, Outcome::Idle(_) | Outcome::Yield);
         let sleep = self.processes.thread_mut(id).end_call(was_idle);
-        if self.processes.thread(id).last_call_is_among(calibration::READINGS) {
-            self.note_reading(id);
+        let calibrated = if self.processes.thread(id).last_call_is_among(calibration::READINGS) {
+            self.note_reading(id)
         } else {
             self.processes.thread_mut(id).pace_mut().end_series_of_readings();
-        }
-        if self.is_waiting(id) {
-            return;
-        }
+            None
+        };
 
-        if let Some(sleep) = sleep {
+        if let Some(sleep) = calibrated.or(sleep) {
             self.hold_back(id, sleep);
         } else if matches!(outcome, Outcome::Yield) {
             self.scheduler.end_turn(id);
@@ -216,58 +210,62 @@ impl World {
         loop {
             let Some(stop) = self.run_to_stop(id, signal)? else { return Ok(()) };
 
+            let mut calibrated = None;
             signal = match stop {
                 Stop::Call => return self.arrive_at_call(id),
                 Stop::Spawned { is_vfork } => return self.adopt(id, is_vfork),
                 Stop::Executed => return self.begin_program(id),
                 Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
-                Stop::Signal(libc::SIGSEGV) if self.emulate_instruction(id)? => 0,
-                Stop::Signal(number) => match self.processes.deliver(&mut self.scheduler, id, number)? {
-                    Delivery::GoesOn => number,
-                    Delivery::Stops => return Ok(()),
-                    Delivery::Ends(death) => return self.end_process(self.processes.thread(id).process(), death),
+                Stop::Signal(number) => match self.emulate_instruction(id, number)? {
+                    Some(instruction) => {
+                        calibrated = (instruction == Emulated::Counter).then(|| self.note_reading(id)).flatten();
+                        0
+                    }
+                    None => match self.processes.deliver(&mut self.scheduler, id, number)? {
+                        Delivery::GoesOn => number,
+                        Delivery::Stops => return Ok(()),
+                        Delivery::Ends(death) => return self.end_process(self.processes.thread(id).process(), death),
+                    },
                 },
             };
+            if self.is_of_harness(id) {
+                continue;
+            }
 
-            if !self.is_of_harness(id) && (self.is_waiting(id) || self.pauses_after_trap(id)) {
+            // A thread that has many emulated instructions or signals without a call seems to poll, such as by `rdtsc`.
+            if let Some(sleep) = calibrated.or_else(|| self.processes.thread_mut(id).pace_mut().note_trap()) {
+                self.hold_back(id, sleep);
                 self.processes.thread_mut(id).defer_signal(signal);
                 return Ok(());
             }
         }
     }
 
-    /// Counts an emulated instruction or a signal of the running thread. One that has many of them without a call seems to
-    /// poll, such as by `rdtsc`, and leaves the processor. Returns true if it has.
-    fn pauses_after_trap(&mut self, id: ThreadId) -> bool {
-        let Some(sleep) = self.processes.thread_mut(id).note_trap() else { return false };
-
-        self.hold_back(id, sleep);
-        true
-    }
-
-    /// Lets the running thread lose some time, while the others go on.
-    pub(super) fn hold_back(&mut self, id: ThreadId, delay: Duration) {
+    /// Lets the running thread lose some time, while the others go on. On Linux it would have been busy.
+    fn hold_back(&mut self, id: ThreadId, delay: Duration) {
+        self.processes.charge(id, delay);
         self.count_delay(id, delay);
         self.scheduler.suspend(id, Some(self.timeline.now() + delay));
     }
 
-    /// Returns false if the thread has faulted for a reason of its own. One that calibrates may have left the processor.
-    fn emulate_instruction(&mut self, id: ThreadId) -> Result<bool, Halt> {
+    /// Executes the instruction for which a thread is about to get a signal. Returns none if that has another reason.
+    fn emulate_instruction(&mut self, id: ThreadId, signal: i32) -> Result<Option<Emulated>, Halt> {
+        if signal != libc::SIGSEGV {
+            return Ok(None);
+        }
+
         let tracee = self.processes.thread(id).tracee();
         let now = self.timeline.read(self.processes.machine_of(id), ClockKind::Monotonic);
         let mut registers = tracee.registers()?;
-        let Some(instruction) = arch::emulate(tracee, &mut registers, now) else { return Ok(false) };
+        let Some(instruction) = arch::emulate(tracee, &mut registers, now) else { return Ok(None) };
 
         tracee.set_registers(&registers)?;
         if !self.is_of_harness(id) {
             self.processes.restore_fault_action(id)?;
             self.spend(id, CALL_TIME);
         }
-        if instruction == Emulated::Counter {
-            self.note_reading(id);
-        }
-        Ok(true)
+        Ok(Some(instruction))
     }
 
     fn arrive_at_call(&mut self, id: ThreadId) -> Result<(), Halt> {

@@ -13,7 +13,7 @@ use crate::calls::names::{self, NewName};
 use crate::calls::{Call, CallError, CallResult, Outcome, Subject};
 use crate::calls::{descriptors, links, named_pipes, opening, polling, processes, signals};
 use crate::time::ClockKind;
-use crate::timers::Setting;
+use crate::timers::{IntervalTimer, Setting};
 use crate::world::World;
 
 /// fstatat(2), whose name differs between architectures.
@@ -112,9 +112,9 @@ fn tell_seconds(call: &Call, place: Pointer<i64>) -> CallResult {
 
 /// Handles alarm(2).
 fn set_alarm(world: &mut World, call: &Call, seconds: u32) -> CallResult {
-    let timer = world.timers.alarm_of(call.process, call.machine);
+    let timer = world.timers.interval_timer(call.process, call.machine, IntervalTimer::Real);
     let setting = Setting { value: Duration::from_secs(seconds.into()), interval: Duration::ZERO };
-    let left = world.timers.set(&mut world.scheduler, &world.timeline, timer, setting, false).value;
+    let left = world.set_timer(timer, setting, false).value;
 
     // Zero would say that no alarm was set.
     let rounded = (left + Duration::from_millis(500)).as_secs().max(u64::from(!left.is_zero()));

@@ -11,6 +11,7 @@ mod operand;
 pub(crate) mod quick_poll;
 mod registers;
 pub(crate) mod spin;
+pub(crate) mod stepping;
 pub(crate) mod vdso;
 
 pub(crate) use counter::{DeniedCounter, deny_counter};

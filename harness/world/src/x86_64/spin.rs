@@ -13,10 +13,11 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use nix::libc;
 
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
+use super::stepping::{self, Instruction};
 use super::{Registers, quick_poll};
 use crate::arch::CallRegisters;
 use crate::halt::Halt;
-use crate::tracee::{Stop, Tracee, signal_bit};
+use crate::tracee::{Stop, Tracee};
 
 /// The most instructions of a cycle.
 const MAX_LENGTH: usize = 200;
@@ -57,15 +58,6 @@ pub(crate) enum Arrival {
 /// The end of a look at a thread: its arrival, or none if it computes.
 type Finding = Option<Arrival>;
 
-/// Returns true unless a look at a thread would change its signals: a SIGSTOP discards a pending SIGCONT, and a single
-/// step delivers a pending SIGTRAP and forgets that it was ignored.
-pub(crate) fn can_examine(tracee: Tracee) -> Result<bool, Halt> {
-    let status = tracee.status()?;
-    let pending = status.bits("SigPnd") | status.bits("ShdPnd");
-    let trap = signal_bit(libc::SIGTRAP);
-    Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.bits("SigIgn") & trap == 0)
-}
-
 /// Waits until a thread takes the SIGSTOP that it was sent. Returns another stop that comes first; the SIGSTOP then follows it.
 pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     loop {
@@ -82,12 +74,11 @@ pub(crate) fn await_interruption(tracee: Tracee) -> Result<Option<Stop>, Halt> {
 
 /// Finds out whether a thread that stands still is in a cycle. Returns none if it computes.
 pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
-    // At the end of a call, the kernel may still decide to make it again.
-    if tracee.registers()?.orig_rax.cast_signed() >= 0 {
+    if stepping::is_in_call(tracee)? {
         return Ok(None);
     }
 
-    stepping(tracee, || {
+    stepping::with_traps(tracee, || {
         let mut states = vec![state_of(tracee)?];
         loop {
             match step(tracee, &states[states.len() - 1])? {
@@ -113,7 +104,7 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
 
 /// Lets a thread that was left in a cycle make one more round. Returns none if it has left the cycle and computes.
 pub(crate) fn go_round(tracee: Tracee, cycle: Cycle) -> Result<Finding, Halt> {
-    stepping(tracee, || match follow(tracee, &cycle.states, cycle.states.len())? {
+    stepping::with_traps(tracee, || match follow(tracee, &cycle.states, cycle.states.len())? {
         Continue(()) => Ok(Some(Arrival::In(cycle))),
         Break(finding) => Ok(finding),
     })
@@ -131,27 +122,15 @@ fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<ControlFlow<
     Ok(Continue(()))
 }
 
-/// Unblocks SIGTRAP meanwhile. The kernel would otherwise do so for good, and remove its handler.
-fn stepping(tracee: Tracee, work: impl FnOnce() -> Result<Finding, Halt>) -> Result<Finding, Halt> {
-    let mask = tracee.signal_mask()?;
-    tracee.set_signal_mask(mask & !signal_bit(libc::SIGTRAP))?;
-
-    let finding = work()?;
-    tracee.set_signal_mask(mask)?;
-    Ok(finding)
-}
-
 /// Executes the instruction of a thread in this state, unless the program could notice the difference.
 fn step(tracee: Tracee, state: &State) -> Result<ControlFlow<Finding, State>, Halt> {
     if state.is_telling {
         return Ok(Break(None));
     }
 
-    // SAFETY: there is no data.
-    unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
-    match tracee.wait()? {
-        Stop::Signal(libc::SIGTRAP) => state_of(tracee).map(Continue),
-        other => Ok(Break(Some(Arrival::At(other)))),
+    match stepping::step(tracee)? {
+        None => state_of(tracee).map(Continue),
+        Some(other) => Ok(Break(Some(Arrival::At(other)))),
     }
 }
 
@@ -164,12 +143,7 @@ fn state_of(tracee: Tracee) -> Result<State, Halt> {
     let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
     let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
 
-    // These are `syscall`, those that save or restore the flags or raise a trap, and code that cannot be read. After a
-    // step over `popf`, Linux takes the flag for single steps to be the program's own, and leaves it set.
-    let is_telling = matches!(
-        operand::without_prefixes(&code),
-        [0x0f, 0x05, ..] | [0x9c | 0x9d | 0xcf | 0xcc | 0xcd | 0xf1, ..] | [0, 0, ..]
-    );
+    let is_telling = Instruction::of(&code) != Instruction::Ordinary;
     Ok(State { address: all.rip, registers, vectors: hash_of_vectors(tracee)?, operand, is_telling })
 }
 

@@ -96,7 +96,8 @@ probes! {
     full_queues_of_unix_sockets, splices, control_messages, several_datagrams, time_wait, socket_options,
     overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
     wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
-    start_of_a_process, start_of_a_zombie, stop_during_a_transfer, calls_that_must_not_wait, limit_of_core_files
+    start_of_a_process, start_of_a_zombie, stop_during_a_transfer, calls_that_must_not_wait, limit_of_core_files,
+    timers_of_cpu_time, profile, cpu_time_of_another_thread, mapping_of_the_vdso
 }
 
 #[test]
@@ -195,6 +196,22 @@ fn a_loop_that_measures_cpu_time_and_makes_other_calls_ends_in_a_third_world() {
 fn the_moment_at_which_a_spin_is_noticed_leaves_no_trace() {
     let run = || simulate(0, &[PROBES, "spin_lock"]).expect("it runs");
     assert_eq!(run(), run());
+}
+
+#[test]
+fn the_samples_of_a_profile_repeat() {
+    let program = "
+import signal, time
+signal.signal(signal.SIGPROF, lambda *_: print(count))
+signal.setitimer(signal.ITIMER_PROF, 0.001, 0.001)
+while time.process_time() < 0.02:
+    for count in range(100): pass
+signal.setitimer(signal.ITIMER_PROF, 0)";
+    let run = || simulate(0, &["-c", program]).expect("it runs");
+
+    let first = run();
+    assert!(first.text.lines().count() > 10, "{first:?}");
+    assert_eq!(first, run());
 }
 
 #[test]

@@ -424,6 +424,57 @@ def timers():
     print([signal.sigwait([signal.SIGALRM]) for _ in range(3)])
 
 
+def timers_of_cpu_time():
+    for timer, number in ((signal.ITIMER_VIRTUAL, signal.SIGVTALRM), (signal.ITIMER_PROF, signal.SIGPROF)):
+        taken = []
+        signal.signal(number, lambda number, _, taken=taken: taken.append(number))
+        signal.setitimer(timer, 0.05)
+
+        time.sleep(0.2)
+        print(taken, signal.getitimer(timer)[0] > 0)
+
+        while not taken:
+            time.monotonic()
+        print(taken, signal.getitimer(timer))
+
+
+def profile():
+    """Most samples must fall into the computation, and not into the call before it."""
+    def compute():
+        for _ in range(2_000):
+            pass
+
+    samples = []
+    signal.signal(signal.SIGPROF, lambda _, frame: samples.append(frame.f_code.co_name))
+    signal.setitimer(signal.ITIMER_PROF, 0.001, 0.001)
+
+    while len(samples) < 20:
+        time.process_time()
+        compute()
+    signal.setitimer(signal.ITIMER_PROF, 0)
+    print(samples.count("compute") >= 5)
+
+
+def cpu_time_of_another_thread():
+    finished = threading.Event()
+    sleeper = threading.Thread(target=finished.wait)
+    sleeper.start()
+
+    while time.thread_time() < 0.1:
+        pass
+    print(time.clock_gettime(time.pthread_getcpuclockid(sleeper.ident)) < 0.05)
+    finished.set()
+
+
+def mapping_of_the_vdso():
+    libc = ctypes.CDLL(None)
+    libc.getauxval.restype = ctypes.c_ulong
+    start = libc.getauxval(33)
+
+    with open("/proc/self/maps") as maps:
+        print([(line.startswith(f"{start:x}-"), line.split()[1:]) for line in maps if "[vdso]" in line or "memfd" in line])
+
+
 def threads():
     lock, counts = threading.Lock(), [0]
 

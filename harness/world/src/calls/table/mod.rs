@@ -76,16 +76,16 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         signalfd4 => signals::signalfd(world, call, a.fd(), b.pointer(), d.int()),
 
         // Clocks
-        clock_gettime => clocks::read(&world.processes, call, a.int(), b.pointer()),
+        clock_gettime => clocks::read(&mut world.processes, call, a.int(), b.pointer()),
         gettimeofday => clocks::read_time_of_day(call, a.pointer(), b.pointer()),
-        clock_getres => clocks::tell_resolution(&world.processes, call, a.int(), b.pointer()),
+        clock_getres => clocks::tell_resolution(&mut world.processes, call, a.int(), b.pointer()),
         adjtimex => clocks::tell_state(call, a.pointer()),
         clock_adjtime => clocks::tell_state(call, b.pointer()),
         nanosleep => clocks::sleep(&mut world.processes, &world.machines, call, a.pointer(), b.pointer()),
         clock_nanosleep => clocks::sleep_on(call, a.int(), b.int(), c.pointer(), d.pointer()),
 
         // Timers
-        getitimer => timers::get_interval(&mut world.timers, &world.timeline, call, a.int(), b.pointer()),
+        getitimer => timers::get_interval(world, call, a.int(), b.pointer()),
         setitimer => timers::set_interval(world, call, a.int(), b.pointer(), c.pointer()),
         timer_create => {
             timers::create(&mut world.timers, &mut world.processes, call, a.int(), b.pointer(), c.pointer())
@@ -195,10 +195,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         truncate => names::truncate(&mut world.storage, call, a.path(), b.long()),
 
         // The machine
-        getrandom if c.uint() & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) != 0 => {
-            Err(Errno::EINVAL.into())
-        }
-        getrandom => machine::fill_randomly(&mut world.machines, call, &[a.buffer(b)]),
+        getrandom => machine::get_random(&mut world.machines, call, a.buffer(b), c.uint()),
         getrusage => machine::tell_usage(&world.processes, call, a.int(), b.pointer()),
         times => machine::tell_ticks(&world.processes, call, a.pointer()),
         sysinfo => machine::describe(call, a.pointer()),

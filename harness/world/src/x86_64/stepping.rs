@@ -1,0 +1,67 @@
+//! Single steps of a thread, in such a way that its program does not notice them.
+
+use nix::libc;
+
+use super::operand::{self, MAX_INSTRUCTION_BYTES};
+use crate::halt::Halt;
+use crate::tracee::{Stop, Tracee, signal_bit};
+
+/// What a single step over an instruction would do.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Instruction {
+    Ordinary,
+    /// It raises SIGTRAP by itself.
+    Breakpoint,
+    /// The program could notice the step.
+    Telling,
+}
+
+impl Instruction {
+    pub(crate) fn at(tracee: Tracee, address: u64) -> Instruction {
+        Instruction::of(&tracee.read_mapped(address))
+    }
+
+    pub(super) fn of(code: &[u8; MAX_INSTRUCTION_BYTES]) -> Instruction {
+        match operand::without_prefixes(code) {
+            [super::BREAKPOINT, ..] => Instruction::Breakpoint,
+
+            // These are `syscall`, those that save or restore the flags or raise a trap, and code that cannot be read. After a
+            // step over `popf`, Linux takes the flag for single steps to be the program's own, and leaves it set.
+            [0x0f, 0x05, ..] | [0x9c | 0x9d | 0xcf | 0xcd | 0xf1, ..] | [0, 0, ..] => Instruction::Telling,
+            _ => Instruction::Ordinary,
+        }
+    }
+}
+
+/// Returns true unless a look at a thread would change its signals: a SIGSTOP discards a pending SIGCONT, and a single
+/// step delivers a pending SIGTRAP and forgets that it was ignored.
+pub(crate) fn can_step(tracee: Tracee) -> Result<bool, Halt> {
+    let status = tracee.status()?;
+    let pending = status.bits("SigPnd") | status.bits("ShdPnd");
+    let trap = signal_bit(libc::SIGTRAP);
+    Ok(pending & (signal_bit(libc::SIGCONT) | trap) == 0 && status.bits("SigIgn") & trap == 0)
+}
+
+/// Returns true if the kernel has yet to make the call at which a thread stands, or may decide to make it again.
+pub(crate) fn is_in_call(tracee: Tracee) -> Result<bool, Halt> {
+    Ok(tracee.registers()?.orig_rax.cast_signed() >= 0)
+}
+
+/// Unblocks SIGTRAP meanwhile. The kernel would otherwise do so for good, and remove its handler.
+pub(crate) fn with_traps<T>(tracee: Tracee, work: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
+    let mask = tracee.signal_mask()?;
+    tracee.set_signal_mask(mask & !signal_bit(libc::SIGTRAP))?;
+
+    let result = work()?;
+    tracee.set_signal_mask(mask)?;
+    Ok(result)
+}
+
+/// Executes one instruction. Returns the stop to which the thread has come instead, if any.
+pub(crate) fn step(tracee: Tracee) -> Result<Option<Stop>, Halt> {
+    // SAFETY: there is no data.
+    unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
+
+    let stop = tracee.wait()?;
+    Ok((stop != Stop::Signal(libc::SIGTRAP)).then_some(stop))
+}
