@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use nix::libc;
 use nix::sys::eventfd::{EfdFlags, EventFd};
@@ -103,6 +104,31 @@ pub struct Handicaps {
     pub limitations: Option<String>,
     /// The first thread that it has slowed down by seconds. It cannot tell a loop that never ends from long work.
     pub slowdown: Option<String>,
+}
+
+/// A computation that has halted a world, since it took no time and had no end. Another world can let time pass in it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Computation {
+    /// It waits for a clock.
+    Calibration(Calibration),
+    /// It may wait for another thread, or never end at all.
+    Loop(BusyLoop),
+}
+
+/// A loop without a system call, in which a thread has to give way to the others from time to time.
+///
+/// It holds for each process of its program, since addresses are not randomized.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BusyLoop {
+    /// The name of the thread that was found in it.
+    pub thread: String,
+    /// The path of the program.
+    pub program: String,
+    /// The address of one of its instructions.
+    pub address: u64,
+    /// The time of the world from which on it holds.
+    pub since: Duration,
 }
 
 /// The stretch between two waits of a thread in which it enlarges a loop until the loop takes some time.

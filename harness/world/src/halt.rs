@@ -21,8 +21,8 @@ pub enum Halt {
     },
     /// A thread does not stop, so no other can run.
     #[error(
-        "{place} has run for {} s without a system call, last at {address}; either nothing has ended its loop, or \
-         that is too long or counts its rounds, so that no other thread has had a turn",
+        "{place} has run for {} s without a system call, last at {address}; either nothing ends its loop, or \
+         it computes for too long",
         limit.as_secs()
     )]
     Spinning {

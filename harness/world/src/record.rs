@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use grudge_linux::simulation::{Calibration, Handicaps};
+use grudge_linux::simulation::{Computation, Handicaps};
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
@@ -50,8 +50,8 @@ pub struct Record {
     pub last_exit: Option<Duration>,
     /// The first thread that has lost seconds because it was taken for one that polls.
     pub slowdown: Option<Place>,
-    /// The stretch in which a thread has halted the world by computing, if it has read clocks there.
-    pub calibration: Option<Calibration>,
+    /// The computation by which a thread has halted the world, if time that passes there might end it.
+    pub computation: Option<Computation>,
 }
 
 impl Record {
@@ -107,7 +107,7 @@ pub(crate) struct Recorder {
     pub limitations: Limitations,
     last_exit: Option<Duration>,
     slowdown: Option<Place>,
-    calibration: Option<Calibration>,
+    computation: Option<Computation>,
     trace: Option<(Range<Duration>, BufWriter<File>)>,
     /// The first error of a file.
     error: Option<io::Error>,
@@ -127,7 +127,7 @@ impl Recorder {
             limitations: Limitations::default(),
             last_exit: None,
             slowdown: None,
-            calibration: None,
+            computation: None,
             trace: settings.trace.take().map(|trace| (trace.times, BufWriter::new(trace.file))),
             error: None,
         }
@@ -202,8 +202,8 @@ impl Recorder {
         self.slowdown.get_or_insert(place);
     }
 
-    pub(crate) fn note_calibration(&mut self, calibration: Calibration) {
-        self.calibration = Some(calibration);
+    pub(crate) fn note_computation(&mut self, computation: Option<Computation>) {
+        self.computation = computation;
     }
 
     /// Returns the ways in which programs have been treated worse than on Linux so far.
@@ -255,7 +255,7 @@ impl Recorder {
             refusal: self.limitations.suspect().cloned(),
             last_exit: self.last_exit,
             slowdown: self.slowdown.clone(),
-            calibration: self.calibration.clone(),
+            computation: self.computation.clone(),
         })
     }
 }

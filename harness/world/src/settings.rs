@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use grudge_linux::simulation::Calibration;
+use grudge_linux::simulation::Computation;
 
 /// The settings of a world.
 #[derive(Debug)]
@@ -26,8 +26,8 @@ pub struct Settings {
     pub spin_limit: Duration,
     /// Returns true once nobody wants to wait that long. A thread that computes then halts the world soon.
     pub is_interrupted: fn() -> bool,
-    /// The stretches in which computing takes time, as [earlier runs](crate::Record::calibration) have named them.
-    pub calibrations: Vec<Calibration>,
+    /// The computations that take time, as [earlier runs](crate::Record::computation) have named them.
+    pub computations: Vec<Computation>,
     /// A file that gets two bytes of the digest after each call.
     pub digests: Option<File>,
     /// That file of an earlier run, with which this one is compared.
@@ -67,7 +67,7 @@ impl Settings {
             folder,
             spin_limit: Duration::from_secs(20),
             is_interrupted: || false,
-            calibrations: Vec::new(),
+            computations: Vec::new(),
             digests: None,
             expected: None,
             trace: None,

@@ -5,6 +5,7 @@ exit code is 1. Both sides run as an ordinary user in namespaces of their own, w
 """
 
 import argparse
+import contextlib
 import fnmatch
 import json
 import os
@@ -24,6 +25,9 @@ NOBODY = 65534
 
 # The real seconds after which a run is given up. The tests that it has not finished are then run again.
 PATIENCE = 900
+
+# Grudge says so after a computation without an end.
+RESTART = "the run begins again"
 
 NAMESPACES = ["unshare", "--map-root-user", "--net", "--ipc", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
@@ -114,7 +118,10 @@ class Bench:
 
             simulation = [str(self.grudge), "sim", "--seed", "0", "--processors", "2", "--time", "20m"]
             before = [*simulation, "--store", str(scratch / "store"), "--"] if is_simulated else NAMESPACES + WITH_LOOPBACK
-            output = run_as_ordinary_user(Command(before + command.words, command.folder), scratch)
+
+            # To begin again with many tests would take far longer than to try the last one alone.
+            give_up_at = RESTART if only and len(only) > 1 else None
+            output = run_as_ordinary_user(Command(before + command.words, command.folder), scratch, give_up_at)
 
         if is_simulated:
             with self.log(unit).open("a") as log:
@@ -122,20 +129,34 @@ class Bench:
         return self.suite.read(output)
 
 
-def run_as_ordinary_user(command: Command, scratch: Path) -> str:
-    """Returns all output of a command, which may write in `scratch`."""
+def run_as_ordinary_user(command: Command, scratch: Path, give_up_at: str | None) -> str:
+    """Returns the output of a command, which may write in `scratch`. It is ended once it has printed `give_up_at`."""
     words = ["timeout", "--kill-after=5", str(PATIENCE), *command.words]
     if os.geteuid() == 0:
         subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", scratch], check=True)
         words = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", *words]
 
     variables = {"PATH": "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin", "HOME": str(scratch / "home"), "LANG": "C.UTF-8"}
-    with (scratch / "output").open("w+", errors="replace") as output:
-        subprocess.run(
-            words, cwd=command.folder, env=variables, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False
-        )
-        output.seek(0)
-        return output.read()
+    output = scratch / "output"
+    with output.open("w") as file:
+        process = subprocess.Popen(words, cwd=command.folder, env=variables, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+
+    while give_up_at and not has_ended(process):
+        before, found, _ = output.read_text(errors="replace").partition(give_up_at)
+        if found:
+            process.terminate()
+            process.wait()
+            return before
+
+    process.wait()
+    return output.read_text(errors="replace")
+
+
+def has_ended(process: subprocess.Popen[bytes]) -> bool:
+    """Waits for up to a second."""
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        process.wait(timeout=1)
+    return process.returncode is not None
 
 
 def reason_of(suite: Suite, unit: str, test: str) -> str | None:

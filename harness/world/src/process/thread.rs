@@ -36,6 +36,8 @@ pub(crate) struct Thread {
     pace: Pace,
     pub(super) cpu_time: Duration,
     pub wishes: Wishes,
+    /// The number of the busy loops for which its program has got breakpoints, or needs none.
+    pub known_loops: usize,
 
     /// Set until it was seen without a pending signal.
     pub(super) may_have_signal: bool,
@@ -85,6 +87,7 @@ impl Thread {
             pace: Pace::default(),
             cpu_time: Duration::ZERO,
             wishes: Wishes::default(),
+            known_loops: 0,
             may_have_signal: false,
             wait_mask: Pointer::NULL,
             interrupted: None,

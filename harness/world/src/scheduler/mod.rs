@@ -18,7 +18,7 @@ use crate::timers::TimerId;
 use crate::wait::Source;
 use faults::Faults;
 use pace::Lag;
-pub(crate) use pace::{CALL_TIME, Pace};
+pub(crate) use pace::{CALL_TIME, Pace, spin_sleep};
 use queue::RunQueue;
 pub(crate) use queue::Turn;
 use watchers::Watchers;

@@ -18,7 +18,19 @@ const MAX_IDLE_SLEEP: Duration = Duration::from_millis(1);
 /// The emulated instructions and signals in a row that count as one such call.
 const TRAPS_PER_IDLE_CALL: u32 = 200;
 
-/// A node that loses so much time in these two ways may have had real work, such as a long log to replay.
+/// The rounds of a busy loop between two sleeps.
+const ROUNDS_PER_SLEEP: u32 = 200;
+
+/// The first and the longest sleep of a thread in a loop without a call.
+const FIRST_SPIN_SLEEP: Duration = Duration::from_micros(10);
+const MAX_SPIN_SLEEP: Duration = Duration::from_millis(20);
+
+/// Returns the next sleep of a thread that has slept for so long in such a loop.
+pub(crate) fn spin_sleep(slept: Duration) -> Duration {
+    (slept / 4).clamp(FIRST_SPIN_SLEEP, MAX_SPIN_SLEEP)
+}
+
+/// A node that loses so much time in these ways may have had real work, such as a long log to replay.
 const NOTABLE_SLOWDOWN: Duration = Duration::from_secs(2);
 
 /// How much one thread seems to poll.
@@ -30,6 +42,9 @@ pub(crate) struct Pace {
     idle_calls: u32,
     /// Its emulated instructions and signals since its last call.
     traps: u32,
+    /// Its rounds in busy loops since their last sleep, and all those sleeps since its last call.
+    rounds: u32,
+    slept_in_loop: Duration,
     /// Its waits so far.
     waits: u64,
     readings: Readings,
@@ -50,6 +65,7 @@ impl Pace {
     pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Duration {
         self.busy_calls = self.busy_calls.saturating_add(1);
         self.traps = 0;
+        self.slept_in_loop = Duration::ZERO;
 
         // The harness may be busy for long with a loop that ends, but must not stop the time for ever.
         match self.busy_calls {
@@ -92,6 +108,19 @@ impl Pace {
     pub(crate) fn note_trap(&mut self) -> Option<Duration> {
         self.traps = (self.traps + 1) % TRAPS_PER_IDLE_CALL;
         (self.traps == 0).then(|| self.end_call(true).unwrap_or_default())
+    }
+
+    /// Counts a round of a busy loop. Returns the time for which the thread has to sleep, if it has to.
+    pub(crate) fn note_round(&mut self) -> Option<Duration> {
+        self.rounds = (self.rounds + 1) % ROUNDS_PER_SLEEP;
+
+        let sleep = (self.rounds == 0).then(|| spin_sleep(self.slept_in_loop))?;
+        self.slept_in_loop += sleep;
+        Some(sleep)
+    }
+
+    pub(crate) fn slept_in_loop(self) -> Duration {
+        self.slept_in_loop
     }
 
     pub(crate) fn idle_calls(self) -> u32 {

@@ -12,6 +12,7 @@ use std::fs;
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::ExitStatus;
 
 use nix::errno::Errno;
@@ -210,14 +211,19 @@ impl Tracee {
         Ok(queued)
     }
 
-    /// Changes the description of the signal that it is about to get.
+    /// Returns the description of the signal that it is about to get.
+    pub(crate) fn signal_info(self) -> Result<SignalInfo, Halt> {
+        // SAFETY: this request writes a `siginfo_t`.
+        unsafe { self.fetch(libc::PTRACE_GETSIGINFO as _, 0) }
+    }
+
+    /// Changes that description.
     pub(crate) fn edit_signal(self, edit: impl FnOnce(&mut SignalInfo)) -> Result<(), Halt> {
-        // SAFETY: these requests write and read a `siginfo_t`.
-        unsafe {
-            let mut info: SignalInfo = self.fetch(libc::PTRACE_GETSIGINFO as _, 0)?;
-            edit(&mut info);
-            self.request(libc::PTRACE_SETSIGINFO as _, 0, &raw const info as usize).map(drop)
-        }
+        let mut info = self.signal_info()?;
+        edit(&mut info);
+
+        // SAFETY: this request reads a `siginfo_t`.
+        unsafe { self.request(libc::PTRACE_SETSIGINFO as _, 0, &raw const info as usize) }.map(drop)
     }
 
     /// Reads one of its files of proc(5).
@@ -235,6 +241,11 @@ impl Tracee {
 
     pub(crate) fn name(self) -> String {
         self.proc_file("comm").unwrap_or_default().trim_end().to_owned()
+    }
+
+    /// Returns the path of its program.
+    pub(crate) fn program(self) -> PathBuf {
+        fs::read_link(format!("/proc/{}/exe", self.0)).unwrap_or_default()
     }
 
     pub(crate) fn status(self) -> Result<Status, Halt> {

@@ -2,12 +2,12 @@
 //!
 //! Computing takes no time, so such a loop grows until the world halts. No measure of its work would repeat: real time does
 //! not, and most virtual machines have no counter of instructions. But the stretch in which the thread has halted does
-//! repeat. So the [record](crate::Record::calibration) names it, and a second world can be
-//! [told](crate::Settings::calibrations) to let time pass there, more of it after each reading of a clock.
+//! repeat. So the [record](crate::Record::computation) names it, and a second world can be
+//! [told](crate::Settings::computations) to let time pass there, more of it after each reading of a clock.
 
 use std::time::Duration;
 
-use grudge_linux::simulation::Calibration;
+use grudge_linux::simulation::{Calibration, Computation};
 use syscalls::Sysno;
 
 use super::World;
@@ -25,7 +25,12 @@ impl World {
     /// Returns the latest calibration that holds for a thread now.
     pub(super) fn calibration_of(&self, id: ThreadId) -> Option<&Calibration> {
         let thread = self.processes.thread(id);
-        self.calibrations.iter().rfind(|it| it.waits == thread.pace().waits() && it.thread == thread.tracee().name())
+        let holds = |it: &Calibration| it.waits == thread.pace().waits() && it.thread == thread.tracee().name();
+
+        self.computations.iter().rev().find_map(|computation| match computation {
+            Computation::Calibration(calibration) if holds(calibration) => Some(calibration),
+            _ => None,
+        })
     }
 
     /// Counts a reading that the world has answered. Returns the time that passes after it, if its thread calibrates.
@@ -52,21 +57,20 @@ impl World {
         self.processes.thread(id).pace().readings().since_wait.wrapping_add(uncounted)
     }
 
-    /// Records the stretch of a thread that has computed beyond its limit, if time that passes there might end its loop.
-    pub(super) fn suspect_calibration(&mut self, id: ThreadId) {
+    /// Returns the stretch of a thread that has computed beyond its limit, if it seems to enlarge a loop there.
+    pub(super) fn suspect_calibration(&self, id: ThreadId) -> Option<Calibration> {
         let thread = self.processes.thread(id);
 
         // A loop that grows has had a long round before its last one, and a reading after that. One that spins has not.
         if thread.pace().readings().before_computing.is_none_or(|before| before == self.readings_since_wait(id)) {
-            return;
+            return None;
         }
 
         let makes_calls = match self.calibration_of(id) {
             None => false,
             Some(tried) if !tried.makes_calls => true,
-            Some(_) => return,
+            Some(_) => return None,
         };
-        let calibration = Calibration { thread: thread.tracee().name(), waits: thread.pace().waits(), makes_calls };
-        self.recorder.note_calibration(calibration);
+        Some(Calibration { thread: thread.tracee().name(), waits: thread.pace().waits(), makes_calls })
     }
 }

@@ -3,7 +3,6 @@
 //! The kernel ends the threads of a process side by side, and closes their files in any order. So nothing else runs
 //! until all of them are gone, and only then does the world look at what has changed.
 
-use std::fs;
 use std::process::Command;
 
 use nix::libc;
@@ -25,7 +24,7 @@ impl World {
     pub(super) fn spawn_harness(&mut self, command: &mut Command) -> Result<(), Halt> {
         let tracee = tracee::spawn(command)?;
         let machine = self.machines.harness();
-        self.harness.program = fs::read_link(format!("/proc/{}/exe", tracee.0)).unwrap_or_default();
+        self.harness.program = tracee.program();
 
         let descriptors = Table::new(tracee.0, &self.descriptions)?;
         let random = self.machines.random(machine).random();
@@ -111,6 +110,7 @@ impl World {
     pub(super) fn begin_program(&mut self, id: ThreadId) -> Result<(), Halt> {
         let thread = self.processes.thread_mut(id);
         thread.forget_last_call();
+        thread.known_loops = 0;
         let tracee = thread.tracee();
         let process = thread.process();
 
@@ -121,12 +121,11 @@ impl World {
         }
 
         // Any other program that the harness starts is a client.
-        let link = format!("/proc/{}/exe", tracee.0);
-        let program = fs::read_link(&link).unwrap_or_default();
+        let program = tracee.program();
         if self.is_of_harness(id) && program != self.harness.program {
             self.move_to(id, self.machines.clients());
         }
-        if let Ok(stat) = nix::sys::stat::stat(link.as_str()) {
+        if let Ok(stat) = nix::sys::stat::stat(format!("/proc/{}/exe", tracee.0).as_str()) {
             self.recorder.note_input(&program, &stat);
         }
 

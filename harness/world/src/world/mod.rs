@@ -1,5 +1,6 @@
 //! A world, and its loop. The files of this folder do what takes several of its parts.
 
+mod busy_loops;
 mod calibration;
 mod descriptors;
 mod life;
@@ -15,7 +16,7 @@ use std::process::{Command, ExitStatus};
 use std::rc::Rc;
 use std::time::Duration;
 
-use grudge_linux::simulation::Calibration;
+use grudge_linux::simulation::Computation;
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
@@ -55,7 +56,7 @@ pub struct World {
     pub(crate) coverage: Coverage,
 
     descriptions: Rc<Descriptions>,
-    calibrations: Vec<Calibration>,
+    computations: Vec<Computation>,
     harness: Harness,
     real: RealMachine,
 }
@@ -121,7 +122,7 @@ impl World {
             coverage: Coverage::new(settings.records_functions),
             machines,
             descriptions: Rc::default(),
-            calibrations: settings.calibrations,
+            computations: settings.computations,
             harness: Harness::default(),
             real: RealMachine {
                 traps_cpuid: can_trap_cpuid(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use grudge_linux::simulation::Computation;
 use nix::libc;
 use syscalls::Sysno;
 
@@ -10,12 +11,12 @@ use crate::arch::spin::{self, Arrival};
 use crate::arch::{self, CallRegisters, quick_poll, stepping};
 use crate::halt::Halt;
 use crate::process::{Spin, ThreadId};
+use crate::scheduler::spin_sleep;
 use crate::time::ClockKind;
 use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog};
 
-/// The first and the longest sleep of a thread in a cycle. Between them, each is a quarter of the time so far.
-const FIRST_SPIN_SLEEP: Duration = Duration::from_micros(10);
-const MAX_SPIN_SLEEP: Duration = Duration::from_millis(20);
+/// The kernel may need long for these calls, and a signal would cut them short.
+const LONG_CALLS: &[Sysno] = &[Sysno::sendfile, Sysno::splice, Sysno::copy_file_range, Sysno::fallocate];
 
 /// The function that lets a thread run on, with a signal unless that is 0.
 type Resume = fn(Tracee, i32) -> Result<(), Halt>;
@@ -25,6 +26,7 @@ impl World {
     /// in a cycle.
     pub(super) fn run_to_stop(&mut self, id: ThreadId, signal: i32) -> Result<Option<Stop>, Halt> {
         self.show_clocks(id);
+        self.watch_busy_loops(id)?;
 
         // The signal of a timer of CPU time comes within the computation that follows, or else at the next stop.
         let mut expired = self.timers.look_at_cpu_time(&self.processes, id);
@@ -50,7 +52,7 @@ impl World {
             Arrival::At(stop) => Ok(Some(stop)),
             Arrival::In(_) if slept > self.real.spin_limit => Err(self.spins_for_ever(id)),
             Arrival::In(cycle) => {
-                let sleep = (slept / 4).clamp(FIRST_SPIN_SLEEP, MAX_SPIN_SLEEP);
+                let sleep = spin_sleep(slept);
                 self.processes.thread_mut(id).set_spin(Spin { cycle, slept: slept + sleep });
                 self.processes.charge(id, sleep);
                 self.scheduler.suspend(id, Some(self.timeline.now() + sleep));
@@ -79,9 +81,11 @@ impl World {
             return self.await_execution(id).map(Arrival::At);
         }
 
-        // A signal could make these calls begin anew.
+        // A signal could make a call begin anew that makes a program or a process.
         let is_of_harness = self.machines.is_harness(process.machine());
-        let can_be_interrupted = !is_of_harness && !executes && !thread.last_call_is_among(arch::calls::FORKS);
+        let is_delicate =
+            executes || [arch::calls::FORKS, LONG_CALLS].iter().any(|calls| thread.last_call_is_among(calls));
+        let can_be_interrupted = !is_of_harness && !is_delicate;
 
         let must_see_polls = process.descriptors().must_see_polls(self.streams.is_touched());
         let resume: Resume = if must_see_polls { Tracee::resume_to_edge } else { Tracee::resume };
@@ -107,7 +111,7 @@ impl World {
 
     /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
     pub(super) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
-        if stop != Stop::Signal(libc::SIGTRAP) {
+        if stop != Stop::Signal(libc::SIGTRAP) || self.is_in_busy_loop(id)? {
             return Ok(false);
         }
         self.coverage.pass_breakpoint(&self.processes, id, self.timeline.history_time())
@@ -173,22 +177,30 @@ impl World {
     pub(super) fn give_up(&mut self, id: ThreadId, stuck: Stuck) -> Halt {
         match stuck {
             Stuck::Sleeping => Halt::Sleeping { place: self.place(id), call: self.name_of_call(id) },
-            Stuck::Computing => {
-                self.suspect_calibration(id);
-
-                let tracee = self.processes.thread(id).tracee();
-                tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
-
-                match tracee.wait() {
-                    Ok(_) => self.spins_for_ever(id),
-                    Err(halt) => halt,
-                }
-            }
+            Stuck::Computing => self.halt_at_computation(id).unwrap_or_else(|halt| halt),
         }
     }
 
+    /// Stops a thread that has computed beyond its limit, and records how another world might get past that.
+    fn halt_at_computation(&mut self, id: ThreadId) -> Result<Halt, Halt> {
+        let calibration = self.suspect_calibration(id);
+
+        let tracee = self.processes.thread(id).tracee();
+        tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
+        let is_in_loop = tracee.wait()? == Stop::Signal(libc::SIGSTOP);
+        let halt = self.spins_for_ever(id);
+
+        let computation = match calibration {
+            Some(calibration) => Some(Computation::Calibration(calibration)),
+            None if is_in_loop => self.find_busy_loop(id)?.map(Computation::Loop),
+            None => None,
+        };
+        self.recorder.note_computation(computation);
+        Ok(halt)
+    }
+
     /// Names the instruction of a thread that stands still in an endless loop.
-    fn spins_for_ever(&self, id: ThreadId) -> Halt {
+    pub(super) fn spins_for_ever(&self, id: ThreadId) -> Halt {
         let tracee = self.processes.thread(id).tracee();
         let address = tracee.registers().map_or(0, |registers| registers.instruction());
 

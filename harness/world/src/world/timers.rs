@@ -11,7 +11,7 @@ use crate::arch::stepping::{self, Instruction};
 use crate::halt::Halt;
 use crate::process::ThreadId;
 use crate::timers::{Effect, Expired, Setting, TimerId};
-use crate::tracee::Stop;
+use crate::tracee::{Stop, signal_bit};
 
 /// A bound on those steps. Each takes about as much real time as a system call.
 const MAX_STEPS: u32 = 2_000;
@@ -66,7 +66,9 @@ impl World {
         let thread = self.processes.thread(id);
         let tracee = thread.tracee();
 
-        let is_free = !thread.is_spinning() && !stepping::is_in_call(tracee)? && tracee.pending_signals()? == 0;
+        // Whether the world's own SIGSTOP is pending depends on real time.
+        let has_signal = tracee.pending_signals()? & !signal_bit(libc::SIGSTOP) != 0;
+        let is_free = !thread.is_spinning() && !stepping::is_in_call(tracee)? && !has_signal;
         Ok(is_free && stepping::can_step(tracee)?)
     }
 
@@ -83,7 +85,8 @@ impl World {
                 // The clocks are set anew at the delivery, which must not happen in the middle of a reading.
                 let address = tracee.registers()?.instruction();
                 let instruction = Instruction::at(tracee, address);
-                if instruction == Instruction::Telling || steps == 0 && !clock_code.contains(&address) {
+                let is_telling = matches!(instruction, Instruction::UsesFlags | Instruction::EntersKernel);
+                if is_telling || steps == 0 && !clock_code.contains(&address) {
                     return Ok(None);
                 }
 
@@ -96,6 +99,7 @@ impl World {
                         }
                     }
                     None => steps = steps.saturating_sub(1),
+                    Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
                     other => return Ok(other),
                 }
             }

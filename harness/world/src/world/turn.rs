@@ -217,6 +217,14 @@ impl World {
                 Stop::Executed => return self.begin_program(id),
                 Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
+                Stop::Signal(libc::SIGTRAP) if self.is_in_busy_loop(id)? => {
+                    let Some(sleep) = self.note_round(id)? else {
+                        signal = 0;
+                        continue;
+                    };
+                    self.hold_back(id, sleep);
+                    return Ok(());
+                }
                 Stop::Signal(number) => match self.emulate_instruction(id, number)? {
                     Some(instruction) => {
                         calibrated = (instruction == Emulated::Counter).then(|| self.note_reading(id)).flatten();

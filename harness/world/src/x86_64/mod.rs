@@ -5,6 +5,7 @@
 
 pub(crate) mod calls;
 mod counter;
+pub(crate) mod debug_registers;
 mod instructions;
 mod layouts;
 mod operand;

@@ -2,6 +2,7 @@
 
 use nix::libc;
 
+use super::debug_registers;
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use crate::halt::Halt;
 use crate::tracee::{Stop, Tracee, signal_bit};
@@ -12,8 +13,11 @@ pub(crate) enum Instruction {
     Ordinary,
     /// It raises SIGTRAP by itself.
     Breakpoint,
-    /// The program could notice the step.
-    Telling,
+    /// It saves or restores the flags. After a step over `popf`, Linux takes the flag for single steps to be the program's own,
+    /// and leaves it set.
+    UsesFlags,
+    /// It is `syscall`, raises another trap, or cannot be read.
+    EntersKernel,
 }
 
 impl Instruction {
@@ -24,10 +28,8 @@ impl Instruction {
     pub(super) fn of(code: &[u8; MAX_INSTRUCTION_BYTES]) -> Instruction {
         match operand::without_prefixes(code) {
             [super::BREAKPOINT, ..] => Instruction::Breakpoint,
-
-            // These are `syscall`, those that save or restore the flags or raise a trap, and code that cannot be read. After a
-            // step over `popf`, Linux takes the flag for single steps to be the program's own, and leaves it set.
-            [0x0f, 0x05, ..] | [0x9c | 0x9d | 0xcf | 0xcd | 0xf1, ..] | [0, 0, ..] => Instruction::Telling,
+            [0x9c | 0x9d | 0xcf, ..] => Instruction::UsesFlags,
+            [0x0f, 0x05, ..] | [0xcd | 0xf1, ..] | [0, 0, ..] => Instruction::EntersKernel,
             _ => Instruction::Ordinary,
         }
     }
@@ -63,5 +65,6 @@ pub(crate) fn step(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
 
     let stop = tracee.wait()?;
-    Ok((stop != Stop::Signal(libc::SIGTRAP)).then_some(stop))
+    let has_stepped = stop == Stop::Signal(libc::SIGTRAP) && !debug_registers::is_at_breakpoint(tracee)?;
+    Ok((!has_stepped).then_some(stop))
 }

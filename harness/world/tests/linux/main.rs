@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::process::Command;
 use std::time::Duration;
 
-use grudge_linux::simulation::Calibration;
+use grudge_linux::simulation::Computation;
 use grudge_world::{End, Halt, Settings, World, name_limitations};
 
 const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py");
@@ -29,8 +29,8 @@ fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
     simulate_with(seed, arguments, &mut Vec::new())
 }
 
-/// Does the same with these calibrations, and adds the one at which the world halts.
-fn simulate_with(seed: u64, arguments: &[&str], calibrations: &mut Vec<Calibration>) -> Result<Output, Halt> {
+/// Does the same with these computations, and adds the one at which the world halts.
+fn simulate_with(seed: u64, arguments: &[&str], computations: &mut Vec<Computation>) -> Result<Output, Halt> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = tempfile::NamedTempFile::new().expect("a temporary file");
 
@@ -41,7 +41,7 @@ fn simulate_with(seed: u64, arguments: &[&str], calibrations: &mut Vec<Calibrati
 
     let settings = Settings {
         spin_limit: Duration::from_secs(2),
-        calibrations: calibrations.clone(),
+        computations: computations.clone(),
         ..Settings::new(seed, 1, folder.path().to_owned())
     };
     let mut world = World::start(settings, &mut command)?;
@@ -50,7 +50,7 @@ fn simulate_with(seed: u64, arguments: &[&str], calibrations: &mut Vec<Calibrati
             Ok(End::Exited(status)) => break status,
             Ok(_) => {}
             Err(halt) => {
-                calibrations.extend(world.record()?.calibration);
+                computations.extend(world.record()?.computation);
                 return Err(halt);
             }
         }
@@ -97,7 +97,7 @@ probes! {
     overruns_of_a_timer, stop_during_epoll, descriptor_of_a_process, times_of_files, flags_of_a_passed_file,
     wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
     start_of_a_process, start_of_a_zombie, stop_during_a_transfer, calls_that_must_not_wait, limit_of_core_files,
-    timers_of_cpu_time, profile, cpu_time_of_another_thread, mapping_of_the_vdso
+    timers_of_cpu_time, profile, cpu_time_of_another_thread, mapping_of_the_vdso, long_calls
 }
 
 #[test]
@@ -152,12 +152,6 @@ fn a_loop_without_a_call_halts_the_world_and_is_named() {
     assert!(matches!(&halt, Halt::Spinning { address, .. } if address.contains("python")), "{halt}");
 }
 
-#[test]
-fn a_loop_that_counts_halts_the_world_and_is_named() {
-    let halt = simulate(0, &["-c", "import itertools; sum(itertools.count())"]).expect_err("it never ends");
-    assert!(matches!(&halt, Halt::Spinning { .. }), "{halt}");
-}
-
 /// Runs a program that enlarges a loop until it takes half a second by a clock of the module `time`, and executes a statement
 /// before each round. Returns the number of worlds that have halted.
 fn calibrate(clock: &str, statement: &str) -> usize {
@@ -174,12 +168,40 @@ while True:
 print(rounds)"
     );
 
-    let mut calibrations = Vec::new();
-    let mut run = || simulate_with(0, &["-c", &program], &mut calibrations).ok();
+    halts_before_end(&program)
+}
+
+/// Runs a program in one world after the other until it ends, and makes sure that the last run repeats. Returns the number of
+/// worlds that have halted.
+fn halts_before_end(program: &str) -> usize {
+    let mut computations = Vec::new();
+    let mut run = || simulate_with(0, &["-c", program], &mut computations).ok();
 
     let output = (0..3).find_map(|_| run()).expect("the loop ends");
     assert_eq!(run(), Some(output));
-    calibrations.len()
+    computations.len()
+}
+
+#[test]
+fn a_loop_that_counts_until_another_thread_has_run_ends_in_a_second_world() {
+    let program = "
+import threading
+done = []
+threading.Timer(0.1, done.append, [True]).start()
+rounds = 0
+while not done: rounds += 1
+print(rounds)";
+    assert_eq!(halts_before_end(program), 1);
+}
+
+#[test]
+fn a_loop_that_nothing_ends_halts_the_second_world_for_good() {
+    let mut computations = Vec::new();
+    for _ in 0..2 {
+        let halt = simulate_with(0, &["-c", "import itertools; sum(itertools.count())"], &mut computations);
+        assert!(matches!(halt, Err(Halt::Spinning { .. })), "{halt:?}");
+    }
+    assert_eq!(computations.len(), 1);
 }
 
 #[test]

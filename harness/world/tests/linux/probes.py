@@ -475,6 +475,15 @@ def mapping_of_the_vdso():
         print([(line.startswith(f"{start:x}-"), line.split()[1:]) for line in maps if "[vdso]" in line or "memfd" in line])
 
 
+def long_calls():
+    """The kernel needs so long for these that their thread seems to spin."""
+    length = 400 << 20
+    source = os.open("sparse", os.O_CREAT | os.O_RDWR)
+    os.truncate(source, length)
+    print(os.sendfile(os.memfd_create("copy"), source, 0, length))
+    print(os.readv(os.open("/dev/zero", os.O_RDONLY), [mmap.mmap(-1, length)]))
+
+
 def threads():
     lock, counts = threading.Lock(), [0]
 

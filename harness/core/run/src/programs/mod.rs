@@ -17,8 +17,8 @@
 //! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
 //! holds its call while other threads run for 3 ms.
 
-mod calibration;
 pub mod command;
+mod computations;
 mod environment;
 mod inputs;
 pub mod order;
@@ -373,7 +373,7 @@ fn other_reason(record: &WorldRecord) -> String {
 
 /// Carries out an order, and returns the report of its last world.
 fn supervise(order: &Order, variables: &Variables, stop: &Stop) -> Result<Report, Failure> {
-    calibration::carry_out(order, |order| run_supervisor(order, variables, stop))
+    computations::carry_out(order, |order| run_supervisor(order, variables, stop))
 }
 
 /// Runs a supervisor to its end, and returns its report.

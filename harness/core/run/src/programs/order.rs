@@ -4,14 +4,14 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use grudge_linux::simulation::Calibration;
+use grudge_linux::simulation::Computation;
 use grudge_reports::WorldRecord;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::{RunFolder, WORLD};
 use grudge_testbed::system::System;
 use serde::{Deserialize, Serialize};
 
-use super::{DIGESTS, calibration};
+use super::{DIGESTS, computations};
 
 /// The argument of `grudge world`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,8 +30,8 @@ pub struct Order {
     pub can_run_bare: bool,
     /// The earliest time of day at which the world may begin, since 1970.
     pub not_before: Duration,
-    /// The stretches in which computing takes time.
-    pub calibrations: Vec<Calibration>,
+    /// The computations that take time.
+    pub computations: Vec<Computation>,
     /// The digests of an earlier run, with which this one is compared.
     pub expected: Option<PathBuf>,
     /// The times of the history whose calls are listed.
@@ -72,8 +72,8 @@ pub(crate) struct Report {
     pub record: WorldRecord,
     /// The reason why the world could not go on.
     pub halt: Option<String>,
-    /// The stretch in which it has halted, if time that passes there might let it go on.
-    pub calibration: Option<Calibration>,
+    /// The computation in which it has halted, if time that passes there might let it go on.
+    pub computation: Option<Computation>,
     /// The time of the history at which a process of a node has last ended by itself.
     pub last_exit: Option<Duration>,
     /// The calls and options that the world has refused or ignored, in one sentence.
@@ -98,7 +98,7 @@ impl Order {
     /// Makes it the order for a repetition of the run in a folder.
     pub(super) fn repeating(self, recorded: &Path) -> Order {
         let expected = recorded.join(WORLD).join(DIGESTS).canonicalize().ok();
-        Order { expected, calibrations: calibration::recorded_in(recorded), ..self }
+        Order { expected, computations: computations::recorded_in(recorded), ..self }
     }
 
     pub(super) fn new(folder: &Path, seed: u64, nodes: usize) -> Order {
@@ -111,7 +111,7 @@ impl Order {
             hidden: None,
             can_run_bare: false,
             not_before: Duration::ZERO,
-            calibrations: Vec::new(),
+            computations: Vec::new(),
             expected: None,
             traced: None,
             inspection: None,

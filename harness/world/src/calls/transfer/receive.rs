@@ -51,7 +51,9 @@ impl Reading<'_> {
                 }
                 Ok(Outcome::Pass)
             }
-            Kind::Device | Kind::Epoll(_) => Ok(Outcome::Pass),
+            // The world's own look at a thread would cut a long read short.
+            Kind::Device => Ok(Outcome::Return(self.call.execute()?)),
+            Kind::Epoll(_) => Ok(Outcome::Pass),
             Kind::Random => machine::fill_randomly(&mut world.machines, self.call, &transfer.buffers),
             Kind::Text(text) => self.read_text(world, text),
             Kind::Stream(stream) => self.read_stream(world, stream),

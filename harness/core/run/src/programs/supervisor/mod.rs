@@ -69,7 +69,7 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
         stop_at: order.inspection.as_ref().map(|inspection| inspection.at),
         records_functions: order.records_functions,
         processors: order.processors,
-        calibrations: order.calibrations.clone(),
+        computations: order.computations.clone(),
         is_interrupted: interrupt::requested,
         longest_turn: order.longest_turn.unwrap_or(Settings::USUAL_TURN),
         ..Settings::new(order.seed, order.nodes, folder.into())
@@ -133,11 +133,11 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
         Err(_) => Some(EarlyEnd::Limit),
     };
 
-    let calibration = record.calibration.clone().filter(|_| !interrupt::requested());
+    let computation = record.computation.clone().filter(|_| !interrupt::requested());
     let last_exit = record.last_exit;
     let limitations = name_limitations(&record.limitations);
     let record = WorldRecord { early_end, ..summary(&record) };
-    let report = Report { record, halt, calibration, last_exit, limitations, divergence, tool_has_succeeded };
+    let report = Report { record, halt, computation, last_exit, limitations, divergence, tool_has_succeeded };
     store::write(&files.join(REPORT), &serde_json::to_vec(&report).context("cannot write the report")?)?;
     Ok(Exit::Valid)
 }

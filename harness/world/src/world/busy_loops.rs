@@ -1,0 +1,111 @@
+//! Loops without a system call that are no [cycle](crate::arch::spin), such as those that count their rounds.
+//!
+//! To interrupt one at a real moment would leave a trace in its count, so it halts the world. The
+//! [record](crate::Record::computation) then names one of its instructions. A second world is the same up to that time, and from
+//! then on stops each thread there by a breakpoint of the processor. So the rounds can be counted, and after some of them the
+//! thread gives way.
+//!
+//! The instruction is found by sampling. It is always the same for a short loop, but one with many paths may get another in
+//! another run of the seed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use grudge_linux::simulation::{BusyLoop, Computation};
+use nix::libc;
+
+use super::World;
+use crate::arch::stepping::{self, Instruction};
+use crate::arch::{CallRegisters, debug_registers, spin};
+use crate::halt::Halt;
+use crate::process::ThreadId;
+use crate::scheduler::CALL_TIME;
+use crate::tracee::Tracee;
+
+/// The samples of a loop, the instructions of each, and the real time for which the thread runs freely between two.
+const SAMPLES: usize = 32;
+const SAMPLE_LENGTH: usize = 2_000;
+const PAUSE: Duration = Duration::from_millis(1);
+
+impl World {
+    /// Returns the loop of a thread that has computed beyond its limit and stands still, unless it has none. The thread must
+    /// not go on afterwards.
+    pub(super) fn find_busy_loop(&self, id: ThreadId) -> Result<Option<BusyLoop>, Halt> {
+        let tracee = self.processes.thread(id).tracee();
+        let mut samples_with: BTreeMap<u64, usize> = BTreeMap::new();
+
+        for _ in 0..SAMPLES {
+            for address in repeated_instructions(tracee)? {
+                *samples_with.entry(address).or_default() += 1;
+            }
+
+            tracee.resume(0)?;
+            std::thread::sleep(PAUSE);
+            tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
+            if spin::await_interruption(tracee)?.is_some() {
+                return Ok(None);
+            }
+        }
+
+        // The lowest of the common instructions does not depend on the moments of the samples. The rare ones do.
+        let most = samples_with.values().copied().max().unwrap_or_default();
+        let common = samples_with.into_iter().find(|(_, samples)| 4 * samples >= most);
+
+        let since = self.timeline.now();
+        let program = tracee.program().to_string_lossy().into_owned();
+        Ok(common.map(|(address, _)| BusyLoop { thread: tracee.name(), program, address, since }))
+    }
+
+    /// Gives the running thread the breakpoints whose time has come.
+    pub(super) fn watch_busy_loops(&mut self, id: ThreadId) -> Result<(), Halt> {
+        let now = self.timeline.now();
+        let due = self.computations.iter().filter_map(|computation| match computation {
+            Computation::Loop(busy_loop) if busy_loop.since <= now => Some(busy_loop),
+            _ => None,
+        });
+
+        let count = due.clone().count();
+        if count == 0 || std::mem::replace(&mut self.processes.thread_mut(id).known_loops, count) == count {
+            return Ok(());
+        }
+
+        let tracee = self.processes.thread(id).tracee();
+        let program = tracee.program();
+        let own = due.filter(|it| it.program == program.to_string_lossy());
+        debug_registers::set_breakpoints(tracee, own.map(|it| it.address))
+    }
+
+    /// Returns true if a thread that is about to get SIGTRAP has come to one of those breakpoints.
+    pub(super) fn is_in_busy_loop(&self, id: ThreadId) -> Result<bool, Halt> {
+        let thread = self.processes.thread(id);
+        Ok(thread.known_loops > 0 && debug_registers::is_at_breakpoint(thread.tracee())?)
+    }
+
+    /// Counts a round of the running thread in such a loop. Returns the time for which it has to sleep, if it has to.
+    pub(super) fn note_round(&mut self, id: ThreadId) -> Result<Option<Duration>, Halt> {
+        self.spend(id, CALL_TIME);
+
+        let pace = self.processes.thread_mut(id).pace_mut();
+        let sleep = pace.note_round();
+        if pace.slept_in_loop() > self.real.spin_limit { Err(self.spins_for_ever(id)) } else { Ok(sleep) }
+    }
+}
+
+/// Lets a thread make the steps of one sample. Returns the addresses of the instructions that it has executed more than once.
+fn repeated_instructions(tracee: Tracee) -> Result<BTreeSet<u64>, Halt> {
+    let mut seen = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
+
+    for _ in 0..SAMPLE_LENGTH {
+        let address = tracee.registers()?.instruction();
+        if !seen.insert(address) {
+            repeated.insert(address);
+        }
+
+        // A step could leave the thread trapping after each instruction.
+        if Instruction::at(tracee, address) == Instruction::UsesFlags || stepping::step(tracee)?.is_some() {
+            break;
+        }
+    }
+    Ok(repeated)
+}
