@@ -49,6 +49,7 @@
 //! - Each datagram arrives with 64 hops left, and without a class of traffic. `recvmmsg` ignores its time limit, and it and
 //!   `sendmmsg` move one message on a connection.
 //! - An option of a socket that Linux lacks is accepted if its number is below 128.
+//! - `MSG_MORE` joins no datagrams, `EPOLLEXCLUSIVE` wakes all waiters, and an epoll cannot watch `/proc/mounts`.
 //! - With `SO_PASSCRED`, `MSG_WAITALL` does not stop where the sender changes.
 //! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
 //!   that the thread has raised while blocking it.
@@ -63,7 +64,9 @@
 //! - A cycle of locks on files is no `EDEADLK`.
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too. A stopped process
 //!   whose group becomes an orphan gets no SIGHUP.
-//! - The CPU time of children is 0, and a clock of CPU time is always that of the caller. No core file is written.
+//! - The CPU time of children is 0, and `RLIMIT_CPU` has no effect. No core file is written.
+//! - `sigwaitinfo` and a signalfd describe the SIGPROF or SIGVTALRM of `setitimer` as the signal of a numbered timer.
+//! - The breakpoint of a busy loop unblocks SIGTRAP in a thread that blocks it, and then removes its handler.
 //! - In `/proc`, a thread has the times of its process, and a niceness of 0. `fdinfo` has only the position and the flags.
 //! - Of several mistakes in the arguments of a call, another one may be reported, and some go unnoticed.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in
