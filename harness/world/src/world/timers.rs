@@ -91,14 +91,10 @@ impl World {
                 }
 
                 match stepping::step(tracee)? {
-                    // Other runs of this seed lack the world's breakpoints, so these do not count.
-                    None if instruction == Instruction::Breakpoint => {
-                        let trap = Stop::Signal(libc::SIGTRAP);
-                        if !self.pass_breakpoint(id, trap)? {
-                            return Ok(Some(trap));
-                        }
-                    }
                     None => steps = steps.saturating_sub(1),
+
+                    // Other runs of this seed may lack these stops, so they do not count.
+                    Some(stop) if self.pass_breakpoint(id, stop)? => {}
                     Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
                     other => return Ok(other),
                 }

@@ -2,7 +2,6 @@
 
 use nix::libc;
 
-use super::debug_registers;
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use crate::halt::Halt;
 use crate::tracee::{Stop, Tracee, signal_bit};
@@ -65,6 +64,9 @@ pub(crate) fn step(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
 
     let stop = tracee.wait()?;
-    let has_stepped = stop == Stop::Signal(libc::SIGTRAP) && !debug_registers::is_at_breakpoint(tracee)?;
+
+    // A breakpoint or another thread may raise this signal, too. Linux uses the second code for a step out of a call.
+    let has_stepped = stop == Stop::Signal(libc::SIGTRAP)
+        && matches!(tracee.signal_info()?.head.code, libc::TRAP_TRACE | libc::TRAP_BRKPT);
     Ok((!has_stepped).then_some(stop))
 }

@@ -1065,6 +1065,23 @@ def wait_on_the_counter():
     print(wait(flag))
 
 
+def trap_in_a_spin():
+    # cmp byte [rdi], 0; je back; xor eax, eax; ret
+    wait = function("803f00 74fb 31c0 c3", ctypes.c_void_p)
+    flag = memory("B", 0)
+    spinner = threading.Thread(target=wait, args=[flag])
+    spinner.start()
+
+    reader, writer = os.pipe2(os.O_NONBLOCK)
+    signal.set_wakeup_fd(writer)
+    signal.signal(signal.SIGTRAP, lambda *_: None)
+    time.sleep(0.05)
+
+    signal.pthread_kill(spinner.ident, signal.SIGTRAP)
+    print(bool(select.select([reader], [], [], 10)[0]))
+    flag[0] = 1
+
+
 def unknown_number():
     libc = ctypes.CDLL(None, use_errno=True)
     print(libc.syscall(9_999), errno.errorcode[ctypes.get_errno()])
