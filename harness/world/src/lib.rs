@@ -54,7 +54,7 @@
 //! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
 //!   that the thread has raised while blocking it.
 //! - The links in `/proc/self/ns` and the files in `/proc/self/maps` have the kernel's own numbers, which differ from
-//!   run to run.
+//!   run to run, and from those of `stat`.
 //! - A `splice` from a pipe at its end waits for room in the socket before it returns 0.
 //! - A process that waits to open a named pipe does not follow that to a new name, and a named pipe that all have closed may
 //!   keep its bytes.
@@ -65,6 +65,9 @@
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too. A stopped process
 //!   whose group becomes an orphan gets no SIGHUP.
 //! - The CPU time of children is 0, and `RLIMIT_CPU` has no effect. No core file is written.
+//! - A timer of CPU time expires at most once a millisecond, and only while its thread or process runs. A zombie has no such
+//!   clock. The signal of a timer does not carry its overruns, which `timer_getoverrun` tells.
+//! - One read of random bytes returns at most 32 MiB.
 //! - `sigwaitinfo` and a signalfd describe the SIGPROF or SIGVTALRM of `setitimer` as the signal of a numbered timer.
 //! - The breakpoint of a busy loop unblocks SIGTRAP in a thread that blocks it, and then removes its handler.
 //! - In `/proc`, a thread has the times of its process, and a niceness of 0. `fdinfo` has only the position and the flags.

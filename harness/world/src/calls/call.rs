@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use syscalls::Sysno;
 
 use super::arguments::{Argument, Replaceable, Timeout};
-use super::{CallError, Outcome, disk};
+use super::{CallError, CallResult, Outcome, disk};
 use crate::abi::{Fd, Timespec};
 use crate::arch::{CallRegisters, Registers};
 use crate::descriptor::Table;
@@ -188,7 +188,13 @@ impl Call {
         self.execute_instead(self.number, self.registers.arguments())
     }
 
-    /// Does the same for a call that makes a descriptor.
+    /// Lets the kernel make it now if that is its outcome. It may take so long that its thread would seem to spin, and the signal
+    /// by which the world looks at such a thread would cut it short.
+    pub(super) fn finish(&mut self, outcome: Outcome) -> CallResult {
+        if matches!(outcome, Outcome::Pass) { Ok(Outcome::Return(self.execute()?)) } else { Ok(outcome) }
+    }
+
+    /// Does what [`Call::execute`] does for a call that makes a descriptor.
     pub(super) fn execute_for_descriptor(&mut self) -> Result<Fd, CallError> {
         Ok(Fd(self.execute()? as i32))
     }

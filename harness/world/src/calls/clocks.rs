@@ -6,7 +6,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::arguments::Timeout;
-use super::{Call, CallResult, Outcome};
+use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{Pointer, Timespec, Timeval, Timex, Timezone};
 use crate::machine::Machines;
 use crate::process::Processes;
@@ -93,6 +93,7 @@ pub(super) fn sleep(
 
 /// Handles clock_nanosleep(2).
 pub(super) fn sleep_on(
+    processes: &mut Processes,
     call: &mut Call,
     clock: i32,
     flags: i32,
@@ -101,7 +102,10 @@ pub(super) fn sleep_on(
 ) -> CallResult {
     if !call.has_waited() {
         let time = time::of_timespec(call.tracee.read(time)?)?;
-        let clock = ClockKind::of(clock).ok_or(Errno::EINVAL)?;
+        let Some(clock) = ClockKind::of(clock) else {
+            cpu_time(processes, call, clock)?;
+            return Err(CallError::refused("a sleep on a clock of CPU time", Errno::EINVAL));
+        };
 
         if flags & libc::TIMER_ABSTIME == 0 {
             begin_sleep(call, time, rest);

@@ -63,6 +63,12 @@ pub(super) fn tell(
     name: i32,
     room: Room,
 ) -> CallResult {
+    // These count the sockets and namespaces of the real machine (`asm-generic/socket.h`).
+    const COOKIES: [i32; 2] = [57, 71];
+    if level == libc::SOL_SOCKET && COOKIES.contains(&name) {
+        return Err(CallError::absent("the cookie of a socket", Errno::ENOPROTOOPT));
+    }
+
     let Some(socket) = call.descriptors.socket(descriptor) else { return Ok(Outcome::Pass) };
     let most = usize::try_from(call.tracee.read(room.length)?).map_err(|_| Errno::EINVAL)?;
 

@@ -3,7 +3,7 @@
 //! To interrupt one at a real moment would leave a trace in its count, so it halts the world. The
 //! [record](crate::Record::computation) then names one of its instructions. A second world is the same up to that time, and from
 //! then on stops each thread there by a breakpoint of the processor. So the rounds can be counted, and after some of them the
-//! thread gives way.
+//! thread gives way. One that still has made no call after a long time may have real work, and runs freely up to its next call.
 //!
 //! The instruction is found by sampling. It is always the same for a short loop, but one with many paths may get another in
 //! another run of the seed.
@@ -19,7 +19,6 @@ use crate::arch::stepping::{self, Instruction};
 use crate::arch::{CallRegisters, debug_registers, spin};
 use crate::halt::Halt;
 use crate::process::ThreadId;
-use crate::scheduler::CALL_TIME;
 use crate::tracee::Tracee;
 
 /// The samples of a loop, the instructions of each, and the real time for which the thread runs freely between two.
@@ -58,14 +57,19 @@ impl World {
 
     /// Gives the running thread the breakpoints whose time has come.
     pub(super) fn watch_busy_loops(&mut self, id: ThreadId) -> Result<(), Halt> {
+        if self.computations.is_empty() {
+            return Ok(());
+        }
+
         let now = self.timeline.now();
+        let runs_freely = self.has_outlasted_breakpoints(id);
         let due = self.computations.iter().filter_map(|computation| match computation {
-            Computation::Loop(busy_loop) if busy_loop.since <= now => Some(busy_loop),
+            Computation::Loop(busy_loop) if busy_loop.since <= now && !runs_freely => Some(busy_loop),
             _ => None,
         });
 
         let count = due.clone().count();
-        if count == 0 || std::mem::replace(&mut self.processes.thread_mut(id).known_loops, count) == count {
+        if std::mem::replace(&mut self.processes.thread_mut(id).known_loops, count) == count {
             return Ok(());
         }
 
@@ -75,19 +79,15 @@ impl World {
         debug_registers::set_breakpoints(tracee, own.map(|it| it.address))
     }
 
+    /// Returns true if a thread has given way for so long without a call that it seems to wait for nobody.
+    pub(super) fn has_outlasted_breakpoints(&self, id: ThreadId) -> bool {
+        self.processes.thread(id).pace().slept_in_loop() > self.real.spin_limit
+    }
+
     /// Returns true if a thread that is about to get SIGTRAP has come to one of those breakpoints.
     pub(super) fn is_in_busy_loop(&self, id: ThreadId) -> Result<bool, Halt> {
         let thread = self.processes.thread(id);
         Ok(thread.known_loops > 0 && debug_registers::is_at_breakpoint(thread.tracee())?)
-    }
-
-    /// Counts a round of the running thread in such a loop. Returns the time for which it has to sleep, if it has to.
-    pub(super) fn note_round(&mut self, id: ThreadId) -> Result<Option<Duration>, Halt> {
-        self.spend(id, CALL_TIME);
-
-        let pace = self.processes.thread_mut(id).pace_mut();
-        let sleep = pace.note_round();
-        if pace.slept_in_loop() > self.real.spin_limit { Err(self.spins_for_ever(id)) } else { Ok(sleep) }
     }
 }
 

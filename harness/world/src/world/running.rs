@@ -13,10 +13,8 @@ use crate::halt::Halt;
 use crate::process::{Spin, ThreadId};
 use crate::scheduler::spin_sleep;
 use crate::time::ClockKind;
+use crate::timers::Expired;
 use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog};
-
-/// The kernel may need long for these calls, and a signal would cut them short.
-const LONG_CALLS: &[Sysno] = &[Sysno::sendfile, Sysno::splice, Sysno::copy_file_range, Sysno::fallocate];
 
 /// The function that lets a thread run on, with a signal unless that is 0.
 type Resume = fn(Tracee, i32) -> Result<(), Halt>;
@@ -33,7 +31,9 @@ impl World {
         let mut arrival = None;
         if !expired.is_empty() && signal == 0 && self.is_before_computation(id)? {
             arrival = self.step_into_computation(id)?.map(Arrival::At);
-            self.apply_expired(id, std::mem::take(&mut expired));
+            if arrival.is_none() {
+                self.interrupt_computation(id, std::mem::take(&mut expired));
+            }
         }
 
         let thread = self.processes.thread_mut(id);
@@ -46,7 +46,9 @@ impl World {
             None => (self.run_freely(id, signal)?, Duration::ZERO),
         };
         self.count_readings(id);
-        self.apply_expired(id, expired);
+        for Expired { timer, effect } in expired {
+            self.apply(timer, effect);
+        }
 
         match arrival {
             Arrival::At(stop) => Ok(Some(stop)),
@@ -81,11 +83,9 @@ impl World {
             return self.await_execution(id).map(Arrival::At);
         }
 
-        // A signal could make a call begin anew that makes a program or a process.
+        // A signal could make these calls begin anew.
         let is_of_harness = self.machines.is_harness(process.machine());
-        let is_delicate =
-            executes || [arch::calls::FORKS, LONG_CALLS].iter().any(|calls| thread.last_call_is_among(calls));
-        let can_be_interrupted = !is_of_harness && !is_delicate;
+        let can_be_interrupted = !is_of_harness && !executes && !thread.last_call_is_among(arch::calls::FORKS);
 
         let must_see_polls = process.descriptors().must_see_polls(self.streams.is_touched());
         let resume: Resume = if must_see_polls { Tracee::resume_to_edge } else { Tracee::resume };
@@ -192,7 +192,9 @@ impl World {
 
         let computation = match calibration {
             Some(calibration) => Some(Computation::Calibration(calibration)),
-            None if is_in_loop => self.find_busy_loop(id)?.map(Computation::Loop),
+            None if is_in_loop && !self.has_outlasted_breakpoints(id) => {
+                self.find_busy_loop(id)?.map(Computation::Loop)
+            }
             None => None,
         };
         self.recorder.note_computation(computation);
@@ -200,7 +202,7 @@ impl World {
     }
 
     /// Names the instruction of a thread that stands still in an endless loop.
-    pub(super) fn spins_for_ever(&self, id: ThreadId) -> Halt {
+    fn spins_for_ever(&self, id: ThreadId) -> Halt {
         let tracee = self.processes.thread(id).tracee();
         let address = tracee.registers().map_or(0, |registers| registers.instruction());
 

@@ -41,8 +41,8 @@ impl World {
         }
     }
 
-    /// Does the same for the timers whose CPU time a thread has used up.
-    pub(super) fn apply_expired(&mut self, id: ThreadId, expired: Vec<Expired>) {
+    /// Does the same for the timers whose CPU time a thread has used up, which stands in the middle of a computation.
+    pub(super) fn interrupt_computation(&mut self, id: ThreadId, expired: Vec<Expired>) {
         for Expired { timer, effect } in expired {
             self.apply(timer, self.aimed_at(id, effect));
         }

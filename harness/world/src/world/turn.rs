@@ -218,7 +218,8 @@ impl World {
                 Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
                 Stop::Signal(libc::SIGTRAP) if self.is_in_busy_loop(id)? => {
-                    let Some(sleep) = self.note_round(id)? else {
+                    self.spend(id, CALL_TIME);
+                    let Some(sleep) = self.processes.thread_mut(id).pace_mut().note_round() else {
                         signal = 0;
                         continue;
                     };

@@ -195,6 +195,21 @@ print(rounds)";
 }
 
 #[test]
+fn a_long_computation_ends_although_it_passes_the_breakpoint_of_a_loop() {
+    let program = "
+import threading
+def count(most):
+    rounds = 0
+    while not done and rounds < most: rounds += 1
+done = []
+threading.Timer(0.1, done.append, [True]).start()
+count(1 << 60)
+done.clear()
+count(1_000_000)";
+    assert_eq!(halts_before_end(program), 1);
+}
+
+#[test]
 fn a_loop_that_nothing_ends_halts_the_second_world_for_good() {
     let mut computations = Vec::new();
     for _ in 0..2 {

@@ -482,6 +482,7 @@ def long_calls():
     os.truncate(source, length)
     print(os.sendfile(os.memfd_create("copy"), source, 0, length))
     print(os.readv(os.open("/dev/zero", os.O_RDONLY), [mmap.mmap(-1, length)]))
+    print(os.write(os.open("/dev/urandom", os.O_WRONLY), bytes(length // 4)))
 
 
 def threads():

@@ -82,7 +82,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         adjtimex => clocks::tell_state(call, a.pointer()),
         clock_adjtime => clocks::tell_state(call, b.pointer()),
         nanosleep => clocks::sleep(&mut world.processes, &world.machines, call, a.pointer(), b.pointer()),
-        clock_nanosleep => clocks::sleep_on(call, a.int(), b.int(), c.pointer(), d.pointer()),
+        clock_nanosleep => clocks::sleep_on(&mut world.processes, call, a.int(), b.int(), c.pointer(), d.pointer()),
 
         // Timers
         getitimer => timers::get_interval(world, call, a.int(), b.pointer()),
@@ -139,7 +139,10 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         sendto => transfer::send(world, call, a.fd(), Bytes::To(b.buffer(c), d.int(), e.short_buffer(f))),
         sendmsg => transfer::send(world, call, a.fd(), Bytes::Message(b.pointer(), c.int())),
         sendmmsg => transfer::several(world, call, a.fd(), b.pointer(), c.uint(), d.int(), transfer::send),
-        sendfile => transfer::send_file(world, call, a.fd(), b.fd(), c.pointer(), d.ulong()),
+        sendfile => {
+            let outcome = transfer::send_file(world, call, a.fd(), b.fd(), c.pointer(), d.ulong())?;
+            call.finish(outcome)
+        }
         splice => transfer::splice(world, call, a.fd(), c.fd(), d.pointer(), e.ulong(), f.replaceable()),
         tee => transfer::tee(world, call, a.fd(), b.fd(), d.replaceable()),
         vmsplice => transfer::splice_memory(world, call, a.fd(), d.replaceable()),
@@ -162,8 +165,14 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         openat2 if !call.is_of_harness => opening::open_restricted(world, call, a.at(b), c.pointer()),
         lseek => files::seek(call, a.fd(), b.long(), c.int()),
         ftruncate => files::truncate(world, call, a.fd(), b.long()),
-        fallocate => files::allocate(world, call, a.fd(), b.int(), c.long(), d.long()),
-        copy_file_range => files::copy_range(world, call, a.fd(), b.pointer(), c.fd(), d.pointer(), e.ulong()),
+        fallocate => {
+            let outcome = files::allocate(world, call, a.fd(), b.int(), c.long(), d.long())?;
+            call.finish(outcome)
+        }
+        copy_file_range => {
+            let outcome = files::copy_range(world, call, a.fd(), b.pointer(), c.fd(), d.pointer(), e.ulong())?;
+            call.finish(outcome)
+        }
         fsync => files::sync_file(world, call, a.fd(), Durable::All),
         fdatasync => files::sync_file(world, call, a.fd(), Durable::Data),
         syncfs => files::sync_file_system(world, call, a.fd()),

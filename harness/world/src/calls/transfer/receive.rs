@@ -51,8 +51,7 @@ impl Reading<'_> {
                 }
                 Ok(Outcome::Pass)
             }
-            // The world's own look at a thread would cut a long read short.
-            Kind::Device => Ok(Outcome::Return(self.call.execute()?)),
+            Kind::Device => self.call.finish(Outcome::Pass),
             Kind::Epoll(_) => Ok(Outcome::Pass),
             Kind::Random => machine::fill_randomly(&mut world.machines, self.call, &transfer.buffers),
             Kind::Text(text) => self.read_text(world, text),

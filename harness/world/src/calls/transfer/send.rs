@@ -109,9 +109,8 @@ impl Writing<'_> {
                 };
                 files::write(&mut world.storage, self.call, file, write)
             }
-            Kind::Text(_) | Kind::Random | Kind::Device | Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_) => {
-                Ok(Outcome::Pass)
-            }
+            Kind::Random => self.call.finish(Outcome::Pass),
+            Kind::Text(_) | Kind::Device | Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_) => Ok(Outcome::Pass),
             Kind::Stream(stream) => self.write_stream(world, stream),
             _ if transfer.offset.is_some() => Err(Errno::ESPIPE.into()),
 
