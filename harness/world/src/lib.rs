@@ -69,7 +69,8 @@
 //!   clock. The signal of a timer does not carry its overruns, which `timer_getoverrun` tells.
 //! - One read of random bytes returns at most 32 MiB.
 //! - `sigwaitinfo` and a signalfd describe the SIGPROF or SIGVTALRM of `setitimer` as the signal of a numbered timer.
-//! - The breakpoint of a busy loop unblocks SIGTRAP in a thread that blocks it, and then removes its handler.
+//! - The breakpoint of a busy loop unblocks SIGTRAP in a thread that blocks it, and then removes its handler. A loop
+//!   in a thread that ignores SIGTRAP, or has one pending, never gives way.
 //! - In `/proc`, a thread has the times of its process, and a niceness of 0. `fdinfo` has only the position and the flags.
 //! - Of several mistakes in the arguments of a call, another one may be reported, and some go unnoticed.
 //! - A file without a name may get another inode number in another process, after it has lost or gained a name, and in

@@ -187,7 +187,9 @@ impl World {
 
         let tracee = self.processes.thread(id).tracee();
         tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
-        let is_in_loop = tracee.wait()? == Stop::Signal(libc::SIGSTOP);
+
+        // A breakpoint would kill a program that ignores SIGTRAP, or has one pending.
+        let is_in_loop = tracee.wait()? == Stop::Signal(libc::SIGSTOP) && stepping::can_step(tracee)?;
         let halt = self.spins_for_ever(id);
 
         let computation = match calibration {

@@ -646,6 +646,20 @@ def sendfile_between_files():
     show("appending", lambda: os.sendfile(os.open("b", os.O_WRONLY | os.O_APPEND), origin, 0, 1))
 
 
+def sendfile_to_a_slow_reader():
+    data = bytes(range(251)) * 40_000
+    origin = os.open("a", os.O_CREAT | os.O_RDWR)
+    os.pwrite(origin, data, 0)
+
+    for (sender, receiver), offset in ((pair(), 0), (socket.socketpair(), None)):
+        reader = threading.Timer(0.05, lambda it: print(it.makefile("rb").read() == data), [receiver])
+        reader.start()
+        sent = os.sendfile(sender.fileno(), origin, offset, 1 << 30)
+        sender.close()
+        reader.join()
+        print(sent, os.lseek(origin, 0, os.SEEK_CUR))
+
+
 def copy_of_a_range():
     origin, target = (os.open(name, os.O_CREAT | os.O_RDWR) for name in "ab")
     os.write(origin, b"abcdef")

@@ -14,7 +14,7 @@ use crate::abi::{Buffer, Fd, Pointer};
 use crate::calls::files::{self, FileWrite};
 use crate::calls::sockets::address_for;
 use crate::calls::{Call, CallError, CallResult, Outcome};
-use crate::descriptor::{Description, Kind, OpenFile, PassedSocket, Stream, events};
+use crate::descriptor::{Description, Kind, OpenFile, PassedSocket, Stream, StreamKind, events};
 use crate::net::{Network, Protocol, SocketId, netlink};
 use crate::process::Processes;
 use crate::record::Recorder;
@@ -45,7 +45,7 @@ pub(in crate::calls) fn send(world: &mut World, call: &mut Call, descriptor: Fd,
     Writing { call, description: &description, transfer }.evaluate(world)
 }
 
-/// Handles sendfile(2). To a socket or a stream it moves one piece, which is all that the call promises.
+/// Handles sendfile(2). As on Linux, it goes on until a socket has taken all, and gives a pipe only what fits now.
 pub(in crate::calls) fn send_file(
     world: &mut World,
     call: &mut Call,
@@ -66,11 +66,9 @@ pub(in crate::calls) fn send_file(
         return Err(Errno::EINVAL.into());
     }
 
-    let room = match &target.kind {
-        Kind::Socket(socket) if world.network.protocol(*socket) == Protocol::Tcp => {
-            world.network.room_to_write(*socket)
-        }
-        Kind::Stream(_) => Ok(PIECE_BYTES),
+    let is_to_socket = match &target.kind {
+        Kind::Socket(socket) if world.network.protocol(*socket) == Protocol::Tcp => true,
+        Kind::Stream(stream) => stream.kind != StreamKind::Pipe,
         Kind::File(target) => {
             let write = FileWrite { buffers: None, offset: None, length: file.bytes_from(given)?.min(most), flags: 0 };
             return files::write(&mut world.storage, call, target, write);
@@ -79,18 +77,27 @@ pub(in crate::calls) fn send_file(
         _ => return Err(CallError::refused("a `sendfile` to this kind of descriptor", Errno::EINVAL)),
     };
 
-    let offset = file.offset_or_position(given)?;
+    let mut offset = file.offset_or_position(given)?;
     let mut writing = Writing { call, description: &target, transfer: Transfer::default() };
-    let written = match room.and_then(|room| writing.copy_piece(world, file, offset, room.min(most as usize))) {
-        Ok(written) => written,
-        Err(error) => return writing.wait_or_fail(world, error),
-    };
+    loop {
+        let left = most as usize - writing.call.state.progress;
+        let written = match writing.copy_piece(world, file, offset, left) {
+            Ok(written) => written,
+            Err(error) => return writing.wait_or_fail(world, error),
+        };
 
-    match given {
-        Some(_) => call.tracee.write(offset_place, &(offset + written as i64))?,
-        None => drop(lseek(&file.copy, written as i64, Whence::SeekCur)?),
+        // The next evaluation begins where this one has left the offset.
+        offset += written as i64;
+        writing.call.state.progress += written;
+        match given {
+            Some(_) => writing.call.tracee.write(offset_place, &offset)?,
+            None => drop(lseek(&file.copy, offset, Whence::SeekSet)?),
+        }
+
+        if !is_to_socket || written == 0 || written == left || file.bytes_from(Some(offset))? == 0 {
+            return Ok(Outcome::count(writing.call.state.progress));
+        }
     }
-    Ok(Outcome::count(written))
 }
 
 impl Writing<'_> {
@@ -276,7 +283,12 @@ impl Writing<'_> {
 
     /// Writes at most so many bytes from an offset of a file, and returns their number.
     fn copy_piece(&self, world: &mut World, file: &OpenFile, offset: i64, most: usize) -> Result<usize, Errno> {
-        let mut bytes = vec![0; most];
+        let room = match &self.description.kind {
+            Kind::Socket(socket) => world.network.room_to_write(*socket)?,
+            _ => PIECE_BYTES,
+        };
+
+        let mut bytes = vec![0; most.min(room)];
         let read = file.copy.read_at(&mut bytes, offset.cast_unsigned()).map_err(|_| Errno::EIO)?;
         let bytes = &bytes[..read];
 
