@@ -103,7 +103,8 @@ class Go:
     def command(self, unit: str, only: list[str] | None, scratch: Path) -> Command:
         program = self.work / f"go-{self.version}" / f"{unit.replace('/', '_')}.test"
         if not program.exists():
-            output_of(["go", "test", "-c", "-vet=off", "-o", str(program), unit])
+            # Debian's Go lacks the time zones, without which no test of `time` runs.
+            output_of(["go", "test", "-c", "-vet=off", "-tags=timetzdata", "-o", str(program), unit])
 
         words = ["env", f"GOCACHE={self.cache}", str(program), "-test.v", "-test.short"]
         if only is not None:
