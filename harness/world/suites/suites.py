@@ -122,7 +122,7 @@ class Libuv:
 
     name = "libuv"
     title = "libuv"
-    quick = ()
+    quick = ("pipe", "timer", "udp")
 
     def __init__(self, work: Path) -> None:
         self.source = work / "libuv"
@@ -161,7 +161,7 @@ class Ltp:
 
     name = "ltp"
     title = "Linux Test Project"
-    quick = ()
+    quick = ("open", "read", "write")
 
     def __init__(self, work: Path) -> None:
         self.root = work / "ltp"

@@ -136,3 +136,21 @@ fn a_command_that_calibrates_a_loop_begins_again_and_repeats() {
     assert_has(&printed, "rounds: ");
     assert_has(&printed, "the same in a second run");
 }
+
+#[test]
+#[ignore = "runs in `make test-long`"]
+fn a_command_that_counts_until_another_thread_has_run_begins_again_and_repeats() {
+    let script = "
+import threading
+done, rounds = [], 0
+threading.Timer(0.1, done.append, [True]).start()
+while not done: rounds += 1
+print('rounds:', rounds)
+exit(3)";
+    let Some(checkout) = with_script(script) else { return };
+    let printed = checkout.run("sim --seeds 0..1 -- python3 script", 1);
+
+    assert_has(&printed, "perhaps to wait for another thread");
+    assert_has(&printed, "rounds: ");
+    assert_has(&printed, "the same in a second run");
+}

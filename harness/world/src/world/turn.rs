@@ -15,6 +15,14 @@ use crate::time::ClockKind;
 use crate::tracee::Stop;
 use crate::wait::Wait;
 
+/// How a thread goes on from a stop for a signal.
+struct Continuation {
+    /// The signal that it gets, or 0.
+    signal: i32,
+    /// The time for which it has to give way first.
+    sleep: Option<Duration>,
+}
+
 impl World {
     pub(super) fn next_turn(&mut self) -> Option<Turn> {
         // After the end of the run, nodes would only add lines to their logs that no other run has. The checks of a
@@ -210,44 +218,46 @@ impl World {
         loop {
             let Some(stop) = self.run_to_stop(id, signal)? else { return Ok(()) };
 
-            let mut calibrated = None;
-            signal = match stop {
+            let continuation = match stop {
                 Stop::Call => return self.arrive_at_call(id),
                 Stop::Spawned { is_vfork } => return self.adopt(id, is_vfork),
                 Stop::Executed => return self.begin_program(id),
                 Stop::Edge => unreachable!("a thread is resumed at once from the edge of a call"),
                 Stop::Ended(_) => return Err(Halt::Killed(self.place(id))),
-                Stop::Signal(libc::SIGTRAP) if self.is_in_busy_loop(id)? => {
-                    self.spend(id, CALL_TIME);
-                    let Some(sleep) = self.processes.thread_mut(id).pace_mut().note_round() else {
-                        signal = 0;
-                        continue;
-                    };
-                    self.hold_back(id, sleep);
-                    return Ok(());
-                }
-                Stop::Signal(number) => match self.emulate_instruction(id, number)? {
-                    Some(instruction) => {
-                        calibrated = (instruction == Emulated::Counter).then(|| self.note_reading(id)).flatten();
-                        0
-                    }
-                    None => match self.processes.deliver(&mut self.scheduler, id, number)? {
-                        Delivery::GoesOn => number,
-                        Delivery::Stops => return Ok(()),
-                        Delivery::Ends(death) => return self.end_process(self.processes.thread(id).process(), death),
-                    },
-                },
+                Stop::Signal(number) => self.handle_signal(id, number)?,
             };
-            if self.is_of_harness(id) {
-                continue;
-            }
+            let Some(continuation) = continuation else { return Ok(()) };
 
-            // A thread that has many emulated instructions or signals without a call seems to poll, such as by `rdtsc`.
-            if let Some(sleep) = calibrated.or_else(|| self.processes.thread_mut(id).pace_mut().note_trap()) {
+            signal = continuation.signal;
+            if let Some(sleep) = continuation.sleep.filter(|_| !self.is_of_harness(id)) {
                 self.hold_back(id, sleep);
                 self.processes.thread_mut(id).defer_signal(signal);
                 return Ok(());
             }
+        }
+    }
+
+    /// Handles a signal that the running thread is about to get. Returns none if that has stopped or ended its process.
+    ///
+    /// A thread that has many signals or emulated instructions without a call seems to poll, such as by `rdtsc`.
+    fn handle_signal(&mut self, id: ThreadId, signal: i32) -> Result<Option<Continuation>, Halt> {
+        if signal == libc::SIGTRAP && self.is_in_busy_loop(id)? {
+            self.spend(id, CALL_TIME);
+            return Ok(Some(Continuation { signal: 0, sleep: self.processes.thread_mut(id).pace_mut().note_round() }));
+        }
+
+        if signal == libc::SIGSEGV
+            && let Some(instruction) = self.emulate_instruction(id)?
+        {
+            let calibrated = if instruction == Emulated::Counter { self.note_reading(id) } else { None };
+            let sleep = calibrated.or_else(|| self.processes.thread_mut(id).pace_mut().note_trap());
+            return Ok(Some(Continuation { signal: 0, sleep }));
+        }
+
+        match self.processes.deliver(&mut self.scheduler, id, signal)? {
+            Delivery::GoesOn => Ok(Some(Continuation { signal, sleep: self.processes.thread_mut(id).pace_mut().note_trap() })),
+            Delivery::Stops => Ok(None),
+            Delivery::Ends(death) => self.end_process(self.processes.thread(id).process(), death).map(|()| None),
         }
     }
 
@@ -258,12 +268,8 @@ impl World {
         self.scheduler.suspend(id, Some(self.timeline.now() + delay));
     }
 
-    /// Executes the instruction for which a thread is about to get a signal. Returns none if that has another reason.
-    fn emulate_instruction(&mut self, id: ThreadId, signal: i32) -> Result<Option<Emulated>, Halt> {
-        if signal != libc::SIGSEGV {
-            return Ok(None);
-        }
-
+    /// Returns none if the thread has faulted for a reason of its own.
+    fn emulate_instruction(&mut self, id: ThreadId) -> Result<Option<Emulated>, Halt> {
         let tracee = self.processes.thread(id).tracee();
         let now = self.timeline.read(self.processes.machine_of(id), ClockKind::Monotonic);
         let mut registers = tracee.registers()?;

@@ -6,7 +6,7 @@
 //! nothing had happened.
 //!
 //! That does not work if the loop counts its rounds, saves the processor's flags or is too long, or if the thread
-//! ignores SIGTRAP or has SIGTRAP or SIGCONT pending.
+//! ignores SIGTRAP or has SIGTRAP or SIGCONT pending. Most such loops need a second world (`world/busy_loops.rs`).
 
 use std::ops::ControlFlow::{self, Break, Continue};
 

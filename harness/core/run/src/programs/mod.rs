@@ -365,7 +365,7 @@ fn difference(first: &Path, recorded: Option<&WorldRecord>, second: &Path, repor
 
 fn other_reason(record: &WorldRecord) -> String {
     let suspect = match record.traps_cpuid {
-        true => "a program may read something of the real machine",
+        true => "a program may read something of the real machine, or find what the first run has left there",
         false => "a program may use `rdrand`, which cannot be hidden on this processor",
     };
     format!("their files are the same, so {suspect}")
