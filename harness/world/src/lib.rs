@@ -64,7 +64,7 @@
 //! - A cycle of locks on files is no `EDEADLK`.
 //! - A child that is stopped or continued sends no SIGCHLD, and SIGTSTP stops a daemon, too. A stopped process
 //!   whose group becomes an orphan gets no SIGHUP.
-//! - The CPU time of children is 0, and `RLIMIT_CPU` has no effect. No core file is written.
+//! - All CPU time is that of the user, that of children is 0, and `RLIMIT_CPU` has no effect. No core file is written.
 //! - A timer of CPU time expires at most once a millisecond, and only while its thread or process runs. A zombie has no such
 //!   clock. The signal of a timer does not carry its overruns, which `timer_getoverrun` tells.
 //! - One read of random bytes returns at most 32 MiB.
