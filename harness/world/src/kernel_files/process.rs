@@ -72,7 +72,7 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
         _ if call.is_of_harness => return None,
         ["net", name] => network::file(world, call, name),
         [name, ..] if STEADY.contains(name) => return None,
-        ["maps"] => return Some(mappings(owner?.0)?),
+        ["maps"] => return mappings(owner?.0),
         ["auxv"] => return Some(bytes_of(&owner?.0.image().auxiliary).to_vec()),
         ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
         ["cgroup"] => "0::/\n".to_owned(),

@@ -255,7 +255,9 @@ impl World {
         }
 
         match self.processes.deliver(&mut self.scheduler, id, signal)? {
-            Delivery::GoesOn => Ok(Some(Continuation { signal, sleep: self.processes.thread_mut(id).pace_mut().note_trap() })),
+            Delivery::GoesOn => {
+                Ok(Some(Continuation { signal, sleep: self.processes.thread_mut(id).pace_mut().note_trap() }))
+            }
             Delivery::Stops => Ok(None),
             Delivery::Ends(death) => self.end_process(self.processes.thread(id).process(), death).map(|()| None),
         }
