@@ -8,7 +8,7 @@ use grudge_checkers::transactions::Isolation;
 
 use crate::check::Check;
 use crate::client::{ClientOptions, Connect, Program, Protocol, Reads};
-use crate::generator::{Boxed, Build, Bursts, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
+use crate::generator::{Boxed, Build, Bursts, Fading, Generator, Length, Overtime, Rhythm, SharedReads, TimeLimit};
 pub use crate::integrity::MaxLoss;
 use crate::operation::{Declaration, Declarations, Invocation};
 use crate::{churn, etcd_api, lock, maelstrom, members, register, register_eventual, zookeeper_api};
@@ -47,6 +47,8 @@ pub struct Options {
     pub versions: Option<VersionScope>,
     /// Times of load and of quiet; none for a steady load.
     pub rhythm: Option<Rhythm>,
+    /// The time of a fault after which only one operation a second begins; none for a load that ignores faults.
+    pub fade: Option<Duration>,
     /// Set if clients leave compaction to the system.
     pub no_compaction: bool,
     /// The choices that only the workloads of Maelstrom have.
@@ -270,6 +272,11 @@ impl Options {
         let paced = match self.rate {
             Some(rate) => operations.paced(rate, self.seed).in_volleys(volley).boxed(),
             None => operations,
+        };
+
+        let paced = match self.fade {
+            Some(after) => Fading::new(after, paced).boxed(),
+            None => paced,
         };
 
         match self.rhythm {

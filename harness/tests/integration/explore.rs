@@ -116,14 +116,28 @@ fn a_search_in_simulation_is_the_same_with_any_number_of_jobs() {
 }
 
 #[test]
+fn a_drill_of_the_user_runs_before_the_others_with_the_times_of_the_system() {
+    let folder = folder();
+    let drill = "[[script]]\nwhen = { calm = '123ms' }\nfault = 'partition:leader'\nhold = '4 election'";
+    fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
+
+    let line = format!("explore {STALE_READ} --drill mine.toml --without outages --until-failure --shrink 0s");
+    let report = json(folder.path(), &line, 1);
+    let sign = &report["defects"][0]["signs"][0];
+
+    let test = fs::read_to_string(folder.path().join(text(&sign["run"])).join("test.toml")).expect("it is kept");
+    assert!(sign["source"] == "drills" && test.contains("123ms") && test.contains("hold = \"2s\""), "{sign}\n{test}");
+}
+
+#[test]
 fn a_search_goes_on_from_the_corpus_of_the_last() {
     let folder = folder();
     let runs = || {
         json(folder.path(), "explore raft --seed 3 --runs 4 --time 3s --rate 30", 0)["outlook"]["corpus-runs"].clone()
     };
 
-    // Each search has eleven runs that measure the system, and four that it draws.
-    assert_eq!([runs(), runs()], [15, 30]);
+    // Each search has one run without faults, and four that it draws.
+    assert_eq!([runs(), runs()], [5, 10]);
 }
 
 #[test]
@@ -142,7 +156,7 @@ fn a_search_whose_drawn_tests_have_no_faults_is_unknown() {
 }
 
 #[test]
-fn the_measuring_runs_keep_to_the_named_faults() {
+fn the_outages_keep_to_the_named_faults() {
     let line = "explore raft --seed 1 --runs 1 --workload register --faults kill:followers --time 8s --rate 10";
     let report = json(folder().path(), line, 0);
     assert!(report["measurements"]["election"].is_null(), "{}", report["measurements"]);

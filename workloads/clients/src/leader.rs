@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::process::Stdio;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,11 +10,11 @@ use jiff::fmt::serde::unsigned_duration::friendly::compact;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpStream;
-use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::http::{self, Call, RequestLine, check_pointer, found, same};
-use super::{Client, Connect, ROLE_TIMEOUT, Role, Target, transcript};
+use super::http::{Call, RequestLine, check_pointer, found, same};
+use super::question::{MAX_TIMEOUT, Question, fill};
+use super::{Client, Connect, ROLE_TIMEOUT, Role, Target};
 
 /// A request that finds out if a node leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,9 +67,6 @@ pub struct Leader {
     pub timeout: Option<Duration>,
 }
 
-/// The upper limit of `timeout`: every fault that targets a leader waits for the answer.
-const MAX_TIMEOUT: Duration = Duration::from_secs(30);
-
 impl Leader {
     /// Checks that the description makes sense.
     ///
@@ -117,32 +112,11 @@ impl Leader {
     }
 
     async fn ask(&self, target: &Target) -> Result<Role, String> {
-        let ip = target.address.ip().to_string();
-        let id = target.node.trim_start_matches(|c: char| !c.is_ascii_digit());
-        let fill = |text: &str| text.replace("{ip}", &ip).replace("{id}", id);
-
-        let answer = match self.call() {
-            Some(call) => self.ask_over_http(target, &call, &[("{ip}", ip.clone()), ("{id}", id.to_owned())]).await?,
-            None => run_command(self.command.iter().map(|word| fill(word)).collect(), target.timeout).await?,
+        let question = match self.call() {
+            Some(call) => Question::Request { call: Box::new(call), port: self.port, by_status: self.by_status },
+            None => Question::Command(&self.command),
         };
-        Ok(self.role(&answer, &fill))
-    }
-
-    /// Makes the request, and returns the part of the response that has the answer.
-    async fn ask_over_http(&self, target: &Target, call: &Call, values: &[(&str, String)]) -> Result<Vec<u8>, String> {
-        let port = self.port.unwrap_or(target.address.port());
-        let address = SocketAddr::new(target.address.ip(), port);
-
-        // The credentials and certificates apply only to the client port.
-        let access = if port == target.address.port() { &target.access } else { &Arc::default() };
-        let request = call.filled(&address.to_string(), values).ok_or("bad-request")?;
-        let response = http::ask(address, access, target.timeout, request).await?;
-
-        match response.status {
-            status if self.by_status => Ok(status.to_string().into_bytes()),
-            200..300 => Ok(response.body),
-            status => Err(format!("http-{status}")),
-        }
+        Ok(self.role(&question.ask(target).await?, &|text| fill(text, target)))
     }
 
     /// Compares an answer with `is` and `follows`, in which `fill` substitutes the placeholders.
@@ -159,25 +133,6 @@ impl Leader {
             _ => Role::Follower,
         }
     }
-}
-
-/// Runs a command and returns its output, without the white space around it.
-async fn run_command(command: Vec<String>, time_limit: Duration) -> Result<Vec<u8>, String> {
-    let (program, arguments) = command.split_first().ok_or("no-command")?;
-    transcript::request(command.join(" "));
-
-    let running = Command::new(program).args(arguments).stdin(Stdio::null()).kill_on_drop(true).output();
-    let ended = timeout(time_limit, running).await.map_err(|_| "timeout")?;
-    let output = ended.map_err(|error| error.kind().to_string().replace(' ', "-"))?;
-
-    let printed = String::from_utf8_lossy(&output.stdout);
-    if output.status.success() {
-        transcript::answer(printed);
-        return Ok(output.stdout.trim_ascii().to_vec());
-    }
-
-    transcript::answer(format_args!("({})\n{printed}{}", output.status, String::from_utf8_lossy(&output.stderr)));
-    Err("command-failed".to_owned())
 }
 
 /// Asks nodes for their roles, and makes no clients: those are programs of their own.

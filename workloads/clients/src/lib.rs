@@ -32,6 +32,7 @@ pub mod planner;
 mod program;
 mod protocol;
 mod protocol_info;
+mod question;
 #[cfg(feature = "databases")]
 pub(crate) mod redis;
 pub mod rest;
@@ -39,6 +40,7 @@ mod session;
 pub mod single_row;
 #[cfg(feature = "databases")]
 mod sql;
+mod state_query;
 mod tasks;
 #[cfg_attr(not(feature = "tls"), path = "tls_left_out.rs")]
 mod tls;
@@ -69,6 +71,7 @@ pub use options::{ClientOption, ClientOptions, SqlIsolation};
 pub use program::Program;
 pub use protocol::Protocol;
 use serde::{Deserialize, Serialize};
+pub use state_query::{NodeState, StateQuery};
 pub use transcript::Exchange;
 
 use crate::operation::{ErrorKind, Invocation, Outcome};

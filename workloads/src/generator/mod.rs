@@ -22,9 +22,11 @@
 //! assert_eq!(work.next(Duration::ZERO, Worker(0)), Next::Done);
 //! ```
 
+mod after_fault;
 mod bound;
 mod build;
 mod bursts;
+mod fading;
 mod length;
 mod pace;
 mod per_worker;
@@ -38,9 +40,11 @@ mod tests;
 
 use std::time::Duration;
 
+pub use after_fault::AfterFault;
 pub use bound::{Limit, TimeLimit};
 pub use build::Build;
 pub use bursts::{Bursts, Rhythm};
+pub(crate) use fading::{Fading, FaultChange};
 use grudge_checkers::history::Event;
 pub use grudge_clients::worker::{Overtime, Worker};
 pub(crate) use length::Length;

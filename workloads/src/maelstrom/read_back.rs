@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use grudge_checkers::diagnosis::Diagnosis;
 use grudge_checkers::history::shared_sort::SharedSort;
-use grudge_checkers::history::{Event, Kind, Process};
+use grudge_checkers::history::{Event, Kind};
 use serde_json::{Value, json};
 
 use super::{build, load};
 use crate::check::Check;
-use crate::generator::{Build, Generator, Next, SharedReads, Worker};
+use crate::generator::{Build, FaultChange, Generator, Next, SharedReads, Worker};
 use crate::operation::Invocation;
 use crate::plan::{Gen, Plan};
 use crate::workload::{Behaviour, RETRY_PAUSE, Setup};
@@ -77,23 +77,6 @@ impl KeyAccess {
         match self {
             KeyAccess::Registers => Invocation::new("write").on(key.to_string()).with(1),
             KeyAccess::Transactions(form) => Invocation::new("txn").with(json!([[form.write, key, 1]])),
-        }
-    }
-}
-
-/// The beginning or the end of the fault with this number.
-pub(super) enum FaultChange {
-    Began(u64),
-    Ended(u64),
-}
-
-impl FaultChange {
-    pub(super) fn of(event: &Event) -> Option<FaultChange> {
-        let fault = event.value["fault"].as_u64().filter(|_| event.process == Process::Nemesis)?;
-        match (event.kind, event.f.starts_with("start-")) {
-            (Kind::Ok, true) => Some(FaultChange::Began(fault)),
-            (Kind::Invoke, _) | (_, true) => None,
-            (_, false) => Some(FaultChange::Ended(fault)),
         }
     }
 }

@@ -16,17 +16,14 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::answers;
-use super::read_back::{self, FaultChange, KeyAccess};
+use super::read_back::{self, KeyAccess};
 use crate::check::Check;
 use crate::client::maelstrom::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
-use crate::generator::{Generator, Next, Worker};
+use crate::generator::{FaultChange, Generator, Next, Worker};
 use crate::operation::Invocation;
 use crate::workload::{Behaviour, Setup};
 
-/// The number of values of a register. With few, many compare-and-sets succeed.
-const VALUES: u64 = 5;
-
-/// The wear at which a register is left. Since its values repeat, a long history is hard to check.
+/// The wear at which a register is left, since a long history with unknown outcomes is hard to check.
 const MAX_WEAR: usize = 256;
 
 /// The wear of an operation that is running or has succeeded, so that a register has about 32 of them.
@@ -74,11 +71,34 @@ struct OpenRegister {
     users: BTreeSet<Worker>,
     /// Set if the last operation that has ended got no answer from the register, as during an election.
     is_in_doubt: bool,
+    /// The value that an operation has last been seen to read or write.
+    seen: u64,
+    /// The number of values that were drawn for it.
+    values: u64,
 }
 
 impl OpenRegister {
     fn new(key: u64) -> OpenRegister {
-        OpenRegister { key: key.to_string(), wear: 0, users: BTreeSet::new(), is_in_doubt: false }
+        OpenRegister { key: key.to_string(), wear: 0, users: BTreeSet::new(), is_in_doubt: false, seen: 0, values: 0 }
+    }
+
+    /// Draws an operation. Each value is written only once, so that no lost or repeated write looks like another.
+    fn draw(&mut self, rng: &mut ChaCha8Rng) -> Invocation {
+        match rng.random_range(0..6) {
+            0..3 => Invocation::new("read"),
+            // A write would hide the loss of the one before it, so a register in doubt gets few.
+            3 if !self.is_in_doubt || rng.random_ratio(1, 4) => Invocation::new("write").with(self.new_value()),
+            _ => {
+                // A `cas` from the latest value mostly succeeds. The others have to be refused.
+                let from = if rng.random_ratio(1, 6) { rng.random_range(0..=self.values) } else { self.seen };
+                Invocation::new("cas").with(json!([from, self.new_value()]))
+            }
+        }
+    }
+
+    fn new_value(&mut self) -> u64 {
+        self.values += 1;
+        self.values
     }
 }
 
@@ -87,27 +107,11 @@ impl Registers {
     fn group(&self, worker: Worker) -> usize {
         worker.0 * self.open.len() / self.workers
     }
-
-    /// Draws an operation. A write would hide the loss of the one before it, so a register in doubt gets few.
-    fn draw(&mut self, is_in_doubt: bool) -> Invocation {
-        match self.rng.random_range(0..6) {
-            0..3 => Invocation::new("read"),
-            3 if !is_in_doubt || self.rng.random_ratio(1, 4) => {
-                Invocation::new("write").with(self.rng.random_range(0..VALUES))
-            }
-            _ => {
-                let [from, to] = [(); 2].map(|()| self.rng.random_range(0..VALUES));
-                Invocation::new("cas").with(json!([from, to]))
-            }
-        }
-    }
 }
 
 impl Generator<Invocation> for Registers {
     fn next(&mut self, _: Duration, worker: Worker) -> Next<Invocation> {
         let group = self.group(worker);
-        let operation = self.draw(self.open[group].is_in_doubt);
-
         let register = &mut self.open[group];
         if register.wear + USUAL_WEAR * register.users.len() >= MAX_WEAR {
             *register = OpenRegister::new(self.next_key);
@@ -115,18 +119,12 @@ impl Generator<Invocation> for Registers {
         }
 
         register.users.insert(worker);
-        Next::Op(operation.on(register.key.clone()))
+        Next::Op(register.draw(&mut self.rng).on(register.key.clone()))
     }
 
     fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
-        match FaultChange::of(event) {
-            Some(FaultChange::Began(fault)) => {
-                self.faults.insert(fault);
-            }
-            Some(FaultChange::Ended(fault)) => {
-                self.faults.remove(&fault);
-            }
-            None => {}
+        if let Some(change) = FaultChange::of(event) {
+            change.apply_to(&mut self.faults);
         }
 
         let Some(worker) = worker else { return };
@@ -143,6 +141,9 @@ impl Generator<Invocation> for Registers {
         if register.users.remove(&worker) {
             register.wear += wear;
             register.is_in_doubt = event.error.as_deref().is_some_and(|error| !answers::REFUSALS.contains(&error));
+
+            let value = event.value.as_u64().or_else(|| event.value[1].as_u64());
+            register.seen = value.filter(|_| event.kind == Kind::Ok).unwrap_or(register.seen);
         }
     }
 }

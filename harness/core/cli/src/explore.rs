@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use grudge_campaign::explore::{
-    AsPrograms, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest, StoredSearch,
+    AsPrograms, DrillFile, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest,
+    StoredSearch,
 };
 use grudge_campaign::suite::shard::Shard;
 use grudge_reports::terminal;
@@ -21,7 +22,7 @@ use jiff::SignedDuration;
 use super::spec_args::SpecArgs;
 use super::{heading, next_step, output};
 
-const MEASURING: &str = "measuring the system";
+const MEASURING: &str = "running the system without faults";
 
 /// The shortest budget that is suggested for the next search.
 const MIN_SUGGESTED_MINUTES: i64 = 10;
@@ -46,7 +47,7 @@ const MAX_DAYS: i64 = 30;
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ExploreArgs {
-    /// Time limit. The first runs measure the system, and at least half of it follows them. After a finding, the last
+    /// Time limit. The first run has no faults, and at least half of it follows that. After a finding, the last
     /// third is for shrinking; a late finding gets that time in addition
     #[arg(long, value_name = "T", default_value = "10m", value_parser = parse_budget, help_heading = SEARCH)]
     pub(super) budget: SignedDuration,
@@ -80,6 +81,9 @@ pub(super) struct ExploreArgs {
     /// Neither read nor write the corpus of earlier searches in the store
     #[arg(long, help_heading = SEARCH)]
     pub(super) fresh: bool,
+    /// Also run the scripts in these files, whose times may be multiples of the system's `election` and `ttl`
+    #[arg(long = "drill", value_name = "FILE", help_heading = SEARCH)]
+    pub(super) drills: Vec<PathBuf>,
     /// Switch parts of the search off, to see what they contribute
     #[arg(long, value_name = "PART,…", value_delimiter = ',', help_heading = SEARCH)]
     pub(super) without: Vec<Mechanism>,
@@ -132,6 +136,8 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
     let is_built_in = request.base.system.known().is_some_and(|system| system.replica.is_some());
     let has_programs = backend == BackendKind::Simulation && is_built_in && programs::check_built().is_ok();
 
+    let drills = args.drills.iter().map(|file| DrillFile::read(file)).collect::<Result<Vec<_>, _>>()?;
+
     output::check_summary(args.summary.as_deref())?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
     let status = StatusLine::new(MEASURING).with_limit(format_args!("{:#}", args.budget));
@@ -147,6 +153,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         until_failure: args.until_failure,
         shrink: args.shrink.map(SignedDuration::unsigned_abs),
         without: &args.without,
+        drills: &drills,
         fresh: args.fresh,
         store: &args.store,
         on_progress: &|progress| show(&status, &progress),

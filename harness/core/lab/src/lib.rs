@@ -62,6 +62,14 @@ pub trait Campaign {
     /// The campaign cannot go on.
     fn absorb(&mut self, job: Job, outcome: Result<Self::Essence, Failure>) -> Result<(), Failure>;
 
+    /// Takes the result of a simulated run that was still under way at the end, and may have been cut short.
+    ///
+    /// # Errors
+    /// The campaign cannot go on.
+    fn absorb_late(&mut self, _job: Job, _essence: Self::Essence) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Returns true if the runs that are under way are no longer needed. They are cut short, and may still be absorbed.
     fn is_over(&self) -> bool {
         false

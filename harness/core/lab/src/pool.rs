@@ -27,6 +27,11 @@ pub(super) trait Work<'a, T> {
 
     fn absorb(&mut self, result: T) -> Result<(), Failure>;
 
+    /// Takes the result of a task that has been given up.
+    fn absorb_late(&mut self, _result: T) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Returns true if the tasks that are under way are no longer needed.
     fn is_over(&self) -> bool;
 }
@@ -77,7 +82,7 @@ impl Pool {
         thread::scope(|scope| {
             // The threads end when this is dropped, however the work ends.
             let task_sender = task_sender;
-            let _end_of_tasks = if self.gives_up_tasks { Some(StopOnDrop(stopper)) } else { None };
+            let end_of_tasks = if self.gives_up_tasks { Some(StopOnDrop(stopper)) } else { None };
 
             let mut threads = 0;
             let mut drawn = 0;
@@ -105,20 +110,32 @@ impl Pool {
                     absorbed += 1;
                     absorb(work, result)?;
                     if work.is_over() {
-                        return Ok(());
+                        break;
                     }
                 } else if running > 0 {
                     match results.recv_timeout(POLL_INTERVAL) {
                         Ok(Numbered { number, item }) => drop(waiting.insert(number, item)),
                         Err(_) if self.gives_up_tasks && work.is_over() => {
-                            return waiting.into_values().try_for_each(|result| absorb(work, result));
+                            for result in std::mem::take(&mut waiting).into_values() {
+                                absorbed += 1;
+                                absorb(work, result)?;
+                            }
+                            break;
                         }
                         Err(_) => {}
                     }
                 } else {
-                    return Ok(());
+                    break;
                 }
             }
+
+            // A task that is given up may have found something by then.
+            let Some(end_of_tasks) = end_of_tasks else { return Ok(()) };
+            drop(end_of_tasks);
+
+            let running = drawn - absorbed - waiting.len();
+            waiting.extend(results.iter().take(running).map(|Numbered { number, item }| (number, item)));
+            waiting.into_values().try_for_each(|result| work.absorb_late(unwound(result)))
         })
     }
 }
@@ -140,5 +157,9 @@ fn serve<T>(
 }
 
 fn absorb<T>(work: &mut dyn Work<'_, T>, result: thread::Result<T>) -> Result<(), Failure> {
-    work.absorb(result.unwrap_or_else(|panic| panic::resume_unwind(panic)))
+    work.absorb(unwound(result))
+}
+
+fn unwound<T>(result: thread::Result<T>) -> T {
+    result.unwrap_or_else(|panic| panic::resume_unwind(panic))
 }

@@ -109,6 +109,11 @@ impl<'a, C: Campaign> Work<'a, Done<C::Essence>> for Runs<'a, C> {
         self.campaign.absorb(done.job, done.outcome)
     }
 
+    fn absorb_late(&mut self, done: Done<C::Essence>) -> Result<(), Failure> {
+        // A run that was cut short before its cluster was up has failed for no other reason.
+        done.outcome.map_or(Ok(()), |essence| self.campaign.absorb_late(done.job, essence))
+    }
+
     fn is_over(&self) -> bool {
         self.campaign.is_over() || self.budget.cuts_runs_short() && self.simulator.gives_up_runs()
     }

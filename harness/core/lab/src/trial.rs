@@ -28,6 +28,14 @@ use jiff::Timestamp;
 
 use super::stores::TemporaryStore;
 
+/// The time that an ordinary machine takes for a system call of a simulated program, with the computing before it.
+const COST_OF_CALL: Duration = Duration::from_micros(50);
+/// The same for setting up their world, and for reading its results.
+const COST_OF_WORLD: Duration = Duration::from_millis(250);
+/// The same for an operation of state machines, and for a second in which they only exchange heartbeats.
+const COST_OF_OPERATION: Duration = Duration::from_micros(100);
+const COST_OF_IDLE_SECOND: Duration = Duration::from_millis(1);
+
 /// A finished run of a lab.
 pub struct Trial {
     pub spec: TestSpec,
@@ -164,6 +172,21 @@ impl Trial {
                 Duration::from_secs_f64(
                     results.environment.world.as_ref().map_or(results.seconds, |world| world.seconds),
                 )
+            }
+        }
+    }
+
+    /// Returns the time that it costs. Where runs repeat exactly, this is estimated from what it has done, and so is the
+    /// same on every machine.
+    pub fn work(&self) -> Duration {
+        match &self.record {
+            Record::InMemory(run) => {
+                let waiting = COST_OF_IDLE_SECOND.mul_f64(run.simulated.as_secs_f64());
+                waiting + COST_OF_OPERATION.mul_f64(run.operations() as f64)
+            }
+            Record::InFolder(stored) => {
+                let world = stored.run.results.environment.world.as_ref();
+                world.map_or(self.took, |world| COST_OF_WORLD + COST_OF_CALL.mul_f64(world.calls as f64))
             }
         }
     }

@@ -82,20 +82,20 @@ impl World {
     }
 
     /// Checks that the fault of a step can be injected, and the events that it waits for can be seen.
-    pub fn check_step(self, step: &Step) -> Result<(), String> {
+    pub fn check_step(self, step: &Step, system: &SystemRef) -> Result<(), String> {
         step.fault.check_backend(self.0)?;
-        step.check_observations(self.0)
+        step.check_observations(self.0, system.known().is_some_and(|system| system.is_maelstrom()))
     }
 
     pub fn can_inject(self, fault: &Fault) -> bool {
         fault.check_backend(self.0).is_ok()
     }
 
-    /// Returns true if a step may wait for such an event.
-    pub fn can_observe(self, what: Observation) -> bool {
+    /// Returns true if a step may wait for such an event of a system.
+    pub fn can_observe(self, what: Observation, system: &SystemRef) -> bool {
         let when = Trigger::Observed(NodeCondition { what, node: None, nth: 1 });
         let step = Step::new(when, KillFault(Targets::One).into(), Duration::ZERO);
-        step.check_observations(self.0).is_ok()
+        self.check_step(&step, system).is_ok()
     }
 
     /// Returns true if a test may record the calls of its nodes on files, and wait for them.

@@ -28,6 +28,7 @@ mod real;
 pub mod scratch;
 pub mod session;
 mod start_advice;
+mod state_comparison;
 pub mod subprocess;
 pub mod trial;
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
 use futures::TryFutureExt as _;
+use futures::future::OptionFuture;
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Environment, Results, RowResult};
 use grudge_testbed::cluster::Node;
@@ -20,6 +21,7 @@ use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::{SecretMask, System};
 use grudge_workloads::check::CheckRecord;
 use grudge_workloads::client::Target;
+use grudge_workloads::generator::{AfterFault, Build};
 use grudge_workloads::registry::Protocol;
 use grudge_workloads::workload::Workload;
 use jiff::Timestamp;
@@ -28,6 +30,7 @@ use crate::deployment::{Deployment, RunningCluster};
 use crate::folder::Report;
 use crate::runner::caveats::Caveat;
 use crate::runner::{Run, RunResult, messages};
+use crate::state_comparison::StateComparison;
 use crate::{FinishedRun, client_programs, first_leader, folder, known, session, start_advice};
 
 /// A run that was checked and has a folder, and only needs a cluster.
@@ -167,6 +170,10 @@ impl PreparedRun {
             caveat.announce();
         }
 
+        if spec.has_first_start() {
+            workload.main = AfterFault::new(workload.main).boxed();
+        }
+
         known::unwatch(&mut workload.checks, &spec.known);
         let run = Run {
             workload,
@@ -191,7 +198,10 @@ impl PreparedRun {
 
         // The cluster is stopped even if the run has failed.
         let router = cluster.observer().router.clone();
+        let comparison = StateComparison::begin(&spec, &system, cluster.observer());
         let outcome = run.execute(cluster.fault_backend(), stop).await;
+
+        let compared = OptionFuture::from(comparison.map(StateComparison::finish)).await;
         caveats.extend(cluster.completed_services().await);
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
@@ -200,6 +210,7 @@ impl PreparedRun {
         let network = router.map(|router| messages::report(&router, &spec.workload, &history));
         let message_counts = network.as_ref().map(|network| network.counts);
         judgements.extend(network.map(messages::judge));
+        judgements.extend(compared);
 
         let mask = system.log_mask();
         for caveat in caveats {

@@ -152,12 +152,12 @@ struct Written {
     /// `"peer"` fires at a new TCP connection between nodes, by IPv4. Not for state machines or on hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     connection: Option<ConnectionKind>,
-    /// Fires when a state machine has sent a message of this kind: `"Vote"`.
+    /// Fires when a state machine or a node of Maelstrom has sent another node a message of this type: `"Vote"`.
     ///
-    /// A search lists the kinds of messages.
+    /// A search lists the types of messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     sent: Option<String>,
-    /// Fires when a state machine has handled a message of this kind.
+    /// Fires when such a node has got a message of this type.
     #[serde(skip_serializing_if = "Option::is_none")]
     received: Option<String>,
     /// Fires at the node to which a client sends this operation: `"write"`.
@@ -366,13 +366,13 @@ impl Step {
     /// Returns true if its trigger or its targets need a known leader.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
-        let awaits_leader = |trigger: &Trigger| {
-            matches!(
-                trigger,
-                Trigger::Leader { .. } | Trigger::Observed(NodeCondition { what: Observation::Role(_), .. })
-            )
-        };
-        self.triggers().any(awaits_leader) || self.fault.needs_leader()
+        let counts_leaders = self.triggers().any(|trigger| matches!(trigger, Trigger::Leader { .. }));
+        counts_leaders || self.waits_for_role() || self.fault.needs_leader()
+    }
+
+    /// Returns true if a node has to tell its role for one of its triggers.
+    pub fn waits_for_role(&self) -> bool {
+        self.triggers().any(|it| matches!(it, Trigger::Observed(NodeCondition { what: Observation::Role(_), .. })))
     }
 
     /// Returns its trigger, and that of its end.
@@ -419,12 +419,20 @@ impl Step {
             Trigger::File(_) => check_file_trigger(&self.to_string(), backend),
             _ => Ok(()),
         })?;
-        self.check_observations(backend).map_err(|why| format!("`{self}`: {why}"))
+
+        // Whether an external system speaks Maelstrom's protocol is checked with its file.
+        let may_have_router = protocol.is_none() && backend.has_local_processes();
+        self.check_observations(backend, may_have_router).map_err(|why| format!("`{self}`: {why}"))
     }
 
-    /// Checks that a backend can see the events that it waits for.
-    pub fn check_observations(&self, backend: BackendKind) -> Result<(), String> {
+    /// Checks that a backend can see the events that it waits for. A router shows the messages of Maelstrom's nodes.
+    pub fn check_observations(&self, backend: BackendKind, has_router: bool) -> Result<(), String> {
         self.triggers().try_for_each(|trigger| match trigger {
+            Trigger::Observed(NodeCondition { what: Observation::Sent(_) | Observation::Received(_), .. })
+                if has_router =>
+            {
+                Ok(())
+            }
             Trigger::Observed(condition) => check_observation(&condition.what, backend),
             _ => Ok(()),
         })

@@ -21,7 +21,9 @@ mod port;
 mod router;
 mod rule;
 mod services;
+mod traffic;
 
 pub use port::NodePipes;
 pub use router::{NetworkReport, Router};
-pub use rule::{MessageEffect, Mistreatment, Rule};
+pub use rule::{MessageEffect, MessageEvent, Mistreatment, Rule};
+pub use traffic::{Passage, Traffic};

@@ -9,16 +9,17 @@ use grudge_console::names::shortened;
 use grudge_linux::net::Links;
 use grudge_linux::{mutex, tasks};
 use grudge_store::messages::{Fate, Journal, MessageCount, MessageCounts, MessageRecord};
-use grudge_system::{LatencyDistribution, Limits, MaelstromOptions, System};
+use grudge_system::{Limits, MaelstromOptions, System};
+use rand::SeedableRng;
 use rand::seq::IteratorRandom;
-use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::message::{self, Message};
-use super::rule::{MessageEffect, Mistreatment, Rule};
+use super::rule::{MessageEffect, MessageEvent, Mistreatment, Rule};
 use super::services::{self, Services};
+use super::traffic::{Passage, Traffic};
 
 /// The most bytes of all messages that wait for their time, or for a node that does not read.
 const MAX_WAITING_BYTES: usize = 1 << 30;
@@ -72,6 +73,16 @@ impl HeldParcel {
     }
 }
 
+/// Returns true for the event that a trigger waits for, given its node and the type of its message.
+type Condition = Box<dyn FnMut(usize, MessageEvent, &str) -> bool + Send>;
+
+/// A trigger that waits for a message.
+struct Watcher {
+    condition: Condition,
+    /// It gets the node at which the condition is met.
+    met: oneshot::Sender<usize>,
+}
+
 pub(super) type Inbox = mpsc::UnboundedSender<Parcel>;
 
 /// The network of one cluster.
@@ -105,6 +116,10 @@ struct Network {
     rules: BTreeMap<u64, Box<dyn Rule>>,
     /// The types of the messages of each node, and whether any went to another node and not only to or from services.
     types: Vec<BTreeMap<String, bool>>,
+    watchers: Vec<Watcher>,
+    traffic: Traffic,
+    /// The number of times that the traffic has shown another leader than before.
+    leader_changes: watch::Sender<u64>,
     late: mpsc::UnboundedSender<LateOrder>,
     room: Arc<Semaphore>,
     rng: ChaCha8Rng,
@@ -147,6 +162,9 @@ impl Router {
             cut: Links::new(),
             rules: BTreeMap::new(),
             types: vec![BTreeMap::new(); nodes],
+            watchers: Vec::new(),
+            traffic: Traffic::new(nodes),
+            leader_changes: watch::Sender::new(0),
             late,
             room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
             rng: ChaCha8Rng::seed_from_u64(seed),
@@ -194,6 +212,23 @@ impl Router {
 
     pub fn remove_rule(&self, number: u64) {
         self.lock().rules.remove(&number);
+    }
+
+    /// Waits from now on for an event that meets a condition, and returns its node.
+    pub fn wait_for(&self, condition: Condition) -> oneshot::Receiver<usize> {
+        let (met, node) = oneshot::channel();
+        self.lock().watchers.push(Watcher { condition, met });
+        node
+    }
+
+    /// Returns the node that leads, as far as the [traffic](Traffic) shows one.
+    pub fn leader(&self) -> Option<usize> {
+        self.lock().traffic.leader()
+    }
+
+    /// Starts counting how often another node takes the place of that one.
+    pub fn leader_changes(&self) -> watch::Receiver<u64> {
+        self.lock().leader_changes.subscribe()
     }
 
     /// Ends the delays of all messages that faults have hit. The last reads of a run would otherwise take them for lost.
@@ -319,6 +354,9 @@ impl Network {
         let Some(parcel) = self.pack(sender, message) else { return };
         let recipient = self.index_of(&parcel.message.dest);
         let link = if let Sender::Node(from) = sender { recipient.map(|to| (from, to)) } else { None };
+        if let Some((from, _)) = link {
+            self.tell_watchers(from, MessageEvent::Sent, &parcel.kind);
+        }
         if link.is_some_and(|link| self.cut.contains(&link)) {
             self.partitioned += 1;
             return self.record(&parcel, Fate::Partitioned);
@@ -334,8 +372,9 @@ impl Network {
             *types.entry(parcel.kind.clone()).or_default() |= link.is_some();
         }
 
+        let Network { rules, rng, .. } = self;
         let mistreatment =
-            node.and_then(|node| self.rules.values().find_map(|rule| rule.apply(node, &parcel.kind, link.is_some())));
+            node.and_then(|node| rules.values().find_map(|rule| rule.apply(node, &parcel.kind, link.is_some(), rng)));
 
         let latency = if parcel.message.involves_client() { Duration::ZERO } else { self.draw_latency() };
         match mistreatment {
@@ -368,12 +407,27 @@ impl Network {
     }
 
     fn draw_latency(&mut self) -> Duration {
-        let factor = match self.options.latency_dist {
-            LatencyDistribution::Constant => 1.0,
-            LatencyDistribution::Uniform => self.rng.random_range(0.0..2.0),
-            LatencyDistribution::Exponential => -f64::ln_1p(-self.rng.random_range(0.0..1.0)),
-        };
-        Duration::from_millis(self.options.latency.into()).mul_f64(factor)
+        self.options.latency_dist.draw(Duration::from_millis(self.options.latency.into()), &mut self.rng)
+    }
+
+    fn tell_watchers(&mut self, node: usize, event: MessageEvent, kind: &str) {
+        let is_over = |watcher: &mut Watcher| watcher.met.is_closed() || (watcher.condition)(node, event, kind);
+        for watcher in self.watchers.extract_if(.., is_over) {
+            // A step that was given up no longer listens.
+            let _ = watcher.met.send(node);
+        }
+    }
+
+    /// Notes the end of a message between two nodes.
+    fn note_passage(&mut self, passage: Passage, kind: &str) {
+        if passage.was_delivered {
+            self.tell_watchers(passage.to, MessageEvent::Received, kind);
+        }
+
+        let had_leader = self.traffic.leader().is_some();
+        if self.traffic.add(passage).is_some() && had_leader {
+            self.leader_changes.send_modify(|count| *count += 1);
+        }
     }
 
     fn deliver_after(&mut self, latency: Duration, delay: Duration, parcel: Parcel) {
@@ -420,6 +474,12 @@ impl Network {
             for count in self.counts_of(message) {
                 count.received += 1;
             }
+        }
+
+        if let Sender::Node(from) = *sender
+            && let Some(to) = self.index_of(&message.dest)
+        {
+            self.note_passage(Passage { from, to, was_delivered: fate == Fate::Delivered }, kind);
         }
 
         let from = if let Sender::Node(node) = sender { &self.ids[*node] } else { &message.src };

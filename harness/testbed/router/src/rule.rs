@@ -1,7 +1,8 @@
-//! How faults tell the router to mistreat some messages.
+//! How faults tell the router to mistreat some messages, and how triggers hear of them.
 
 use std::time::Duration;
 
+use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 /// What happens to a message.
@@ -26,5 +27,12 @@ pub struct Mistreatment {
 /// Chooses the messages that a fault hits.
 pub trait Rule: Send {
     /// Decides about the next message of a node, which has this type.
-    fn apply(&self, node: usize, kind: &str, is_between_nodes: bool) -> Option<Mistreatment>;
+    fn apply(&self, node: usize, kind: &str, is_between_nodes: bool, rng: &mut ChaCha8Rng) -> Option<Mistreatment>;
+}
+
+/// What a node does with a message between nodes.
+#[derive(Clone, Copy)]
+pub enum MessageEvent {
+    Sent,
+    Received,
 }

@@ -7,7 +7,7 @@ use grudge_workloads::check::CheckRecord;
 /// A check of a run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CheckId {
-    /// The replicas of a built-in protocol keep their invariants.
+    /// The replicas of a built-in protocol keep their invariants, or those of a system with a `[state]` agree.
     Replicas,
     /// No node has crashed.
     Processes,

@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 pub use assignments::Assignments;
-use grudge_cluster::fault::{self, BackendKind, FaultKind, Preparation};
+use grudge_cluster::fault::{self, BackendKind, Fault, FaultKind, Preparation, Targets, WipeFault};
 use grudge_console::exit::Failure;
 use grudge_console::names::counted;
 use grudge_nemesis::{FaultScheduler, FaultSelector, LeaderDiscovery, Step, Trigger};
@@ -110,6 +110,7 @@ impl TestSpec {
             max_loss: self.max_loss,
             versions: system.as_ref().and_then(|system| system.versions),
             rhythm: self.burst.zip(self.lull).map(|(burst, lull)| Rhythm { burst: to_std(burst), lull: to_std(lull) }),
+            fade: self.fade.map(to_std),
             no_compaction: self.no_compaction,
             maelstrom: system.and_then(|system| system.maelstrom.clone()).unwrap_or_default().load,
         }
@@ -224,6 +225,18 @@ impl TestSpec {
     pub fn kinds(&self) -> BTreeSet<FaultKind> {
         let drawn = self.faults.iter().map(FaultSelector::kind);
         drawn.chain(self.script.iter().map(|step| step.fault.kind())).collect()
+    }
+
+    /// Returns true if its script opens by wiping all nodes at once. No client has come by then, so what follows is a first
+    /// start.
+    pub fn has_first_start(&self) -> bool {
+        // A replay has the exact nodes, and the time at which the wipe was decided.
+        const AT_ONCE: Duration = Duration::from_millis(10);
+
+        let Some(Step { fault: Fault::Wipe(WipeFault(targets)), when, .. }) = self.script.first() else { return false };
+        let hits_all =
+            *targets == Targets::All || matches!(targets, Targets::Nodes(names) if names.len() == self.nodes);
+        hits_all && matches!(when, Trigger::At(time) | Trigger::Calm(time) | Trigger::Previous(time) if *time < AT_ONCE)
     }
 
     /// Returns the optional parts of a cluster that its faults and triggers need.

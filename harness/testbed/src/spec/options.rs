@@ -108,6 +108,13 @@ pub struct TestSpec {
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
     pub lull: Option<SignedDuration>,
+    /// The time of a fault after which only one operation a second begins, until a fault begins or ends.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
+    )]
+    pub fade: Option<SignedDuration>,
     /// The random faults, as in `--faults`: `["kill:leader", "pause"]` or `["usual"]`.
     ///
     /// Without them or a script, the run has no faults.
@@ -286,6 +293,10 @@ pub struct Overrides {
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 14)]
     pub lull: Option<SignedDuration>,
 
+    /// Once a fault has lasted so long, run only one operation a second until a fault begins or ends
+    #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 15)]
+    pub fade: Option<SignedDuration>,
+
     /// End the run at the first violation that is seen while it runs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true)]
@@ -343,6 +354,7 @@ impl Overrides {
             no_compaction,
             burst,
             lull,
+            fade,
             fail_fast,
             record_files,
             require,
@@ -376,6 +388,7 @@ impl Overrides {
         spec.no_compaction = no_compaction.unwrap_or(spec.no_compaction);
         spec.burst = burst.or(spec.burst);
         spec.lull = lull.or(spec.lull);
+        spec.fade = fade.or(spec.fade);
         spec.fail_fast = fail_fast.unwrap_or(spec.fail_fast);
         spec.record_files = record_files.unwrap_or(spec.record_files);
         spec.require = require.unwrap_or(spec.require);
@@ -450,6 +463,7 @@ impl TestSpec {
             no_compaction: false,
             burst: None,
             lull: None,
+            fade: None,
             faults: Vec::new(),
             fault_hold: None,
             fault_gap: None,
@@ -549,7 +563,7 @@ impl TestSpec {
         let rhythm = self.burst.zip(self.lull).into_iter().flat_map(|(burst, lull)| [("burst", burst), ("lull", lull)]);
         let durations =
             [("time", self.time), ("timeout", self.timeout), ("ttl", self.ttl), ("recovery", self.recovery)];
-        for (name, duration) in durations.into_iter().chain(rhythm) {
+        for (name, duration) in durations.into_iter().chain(rhythm).chain(self.fade.map(|fade| ("fade", fade))) {
             if !duration.is_positive() || duration > MAX_DURATION {
                 return invalid(format!("`{name}` must be above 0 and at most 30 days, not {duration:#}"));
             }
@@ -602,6 +616,7 @@ impl TestSpec {
             no_compaction,
             burst,
             lull,
+            fade,
             faults,
             fault_hold,
             fault_gap,
@@ -653,6 +668,9 @@ impl TestSpec {
         if let Some((burst, lull)) = burst.zip(*lull) {
             line.duration("burst", burst);
             line.duration("lull", lull);
+        }
+        if let Some(fade) = fade {
+            line.duration("fade", *fade);
         }
         line.duration("timeout", *timeout);
         line.duration("ttl", *ttl);

@@ -117,6 +117,12 @@ pub fn unmet(history: &History, faults: &[FaultPeriod], require: Require, operat
         ));
     }
 
+    // The faults of a first start are meant for nodes that have nothing yet.
+    let mut before_clients = history.events.iter().take_while(|event| event.process == Process::Nemesis);
+    if before_clients.any(|event| event.f == "stop-wipe") {
+        return None;
+    }
+
     // A run without faults has no further requirement.
     let healed = faults.iter().map(|period| period.until).max()?;
 

@@ -102,6 +102,9 @@ impl ResolvedTest<'_> {
 
         for step in script(spec, Some(&self.system)) {
             step.check(backend, protocol, &nodes).map_err(Failure::BadArguments)?;
+
+            let seen = step.check_observations(backend, self.system.is_maelstrom());
+            seen.map_err(|why| Failure::BadArguments(format!("`{step}`: {why}")))?;
         }
 
         if spec.record_files && !backend.has_local_processes() {
@@ -179,7 +182,10 @@ impl ResolvedTest<'_> {
         let spec = self.spec;
         let menu = menu(spec, Some(&self.system));
         let choices = spec.faults.iter().chain(&menu).filter(|choice| choice.needs_leader()).map(ToString::to_string);
-        let steps = spec.script.iter().filter(|step| step.needs_leader()).map(ToString::to_string);
+
+        // The traffic of Maelstrom's nodes shows a script who leads, but no other role.
+        let is_shown = |step: &Step| self.system.is_maelstrom() && !step.waits_for_role();
+        let steps = spec.script.iter().filter(|step| step.needs_leader() && !is_shown(step)).map(ToString::to_string);
         let options =
             [("first-leader", spec.first_leader.is_some()), ("leader-changes", spec.require.leader_changes > 0)];
         let options = options.into_iter().filter(|(_, is_given)| *is_given).map(|(name, _)| name.to_owned());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use grudge_clients::http::HttpBinding;
 use grudge_clients::planner::Planner;
-use grudge_clients::{Access, Asks, Client, Connect, Leader, Program, Protocol, Role, Target};
+use grudge_clients::{Access, Asks, Client, Connect, Leader, Program, Protocol, Role, StateQuery, Target};
 use grudge_linux::net::MAX_NODES;
 use grudge_nodes_core::replica::NodeId;
 use grudge_workloads_catalog as catalog;
@@ -152,6 +152,18 @@ impl<'a> Clients<'a> {
         if let Some(leader) = &self.system.leader {
             leader.check().map_err(|why| Mistake::new(&["leader"], why))?;
         }
+        if let Some(state) = &self.system.state {
+            state.check().map_err(|why| Mistake::new(&["state"], why))?;
+            if state.message.is_some() && !self.system.is_maelstrom() {
+                return invalid(&["state"], "`message` of `state` needs `protocol = \"maelstrom\"`");
+            }
+            if self.system.replica.is_some() {
+                return invalid(
+                    &["state", "replica"],
+                    "`state` cannot be used with a `replica`, which is compared anyway",
+                );
+            }
+        }
         Ok(())
     }
 
@@ -171,6 +183,14 @@ impl<'a> Clients<'a> {
         leader.command = self.system.values().outside_command(&leader.command);
         leader.change_call(|call| change_texts(call, |text| self.system.values().fill(text, substitute_plain)));
         Some(leader)
+    }
+
+    /// Returns the query for the state of a node, with its secrets.
+    pub fn state_query(&self) -> Option<StateQuery> {
+        let mut state = self.system.state.clone()?;
+        state.command = self.system.values().outside_command(&state.command);
+        state.change_call(|call| change_texts(call, |text| self.system.values().fill(text, substitute_plain)));
+        Some(state)
     }
 
     /// Returns the HTTP requests for registers, with their secrets.

@@ -214,6 +214,11 @@ pub struct System {
     /// It is needed only if the `protocol` has no way to ask. Without either, faults of the leader are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Leader>,
+    /// How to ask a node for its position and a digest of its state.
+    ///
+    /// Runs ask throughout, and two nodes that differ at one position make a run `invalid`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<grudge_clients::StateQuery>,
     /// The clients' account for PostgreSQL, MySQL, Redis or HTTP basic authentication.
     ///
     /// It is never recorded in a run's requests. A password that is written out becomes `{env:GRUDGE_PASSWORD}`.
@@ -484,6 +489,12 @@ fn is_word(text: &str) -> bool {
 }
 
 impl System {
+    /// Returns true if nodes with empty disks come up as at their first start, without any further command.
+    pub fn can_start_anew(&self) -> bool {
+        let has_commands = [&self.bootstrap, &self.join, &self.setup].iter().any(|command| !command.is_empty());
+        !has_commands && !self.one_by_one && self.roles.is_empty()
+    }
+
     /// Checks that its keys fit together. No command takes a description that fails this.
     pub fn check_keys(&self) -> Result<(), Mistake> {
         self.check_command()?;

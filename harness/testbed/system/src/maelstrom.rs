@@ -1,10 +1,13 @@
 //! Systems whose nodes speak Maelstrom's protocol on their standard input and output.
 
+use std::time::Duration;
+
 use clap::ValueEnum;
 use grudge_clients::Protocol;
 #[cfg(feature = "schema")]
 use grudge_store::schema;
 use grudge_workloads_catalog::maelstrom::{LoadOptions, WORKLOADS, has_stable_latency};
+use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 use super::{Mistake, System};
@@ -87,6 +90,22 @@ pub enum LatencyDistribution {
     Uniform,
     /// Mostly short, and sometimes long
     Exponential,
+}
+
+impl LatencyDistribution {
+    /// Draws a time that has this mean.
+    pub fn draw(self, mean: Duration, rng: &mut impl Rng) -> Duration {
+        let factor = match self {
+            LatencyDistribution::Constant => 1.0,
+            LatencyDistribution::Uniform => rng.random_range(0.0..2.0),
+            LatencyDistribution::Exponential => -f64::ln_1p(-rng.random_range(0.0..1.0)),
+        };
+        mean.mul_f64(factor)
+    }
+
+    pub fn is_constant(&self) -> bool {
+        *self == LatencyDistribution::Constant
+    }
 }
 
 /// The shape in which nodes are neighbours.

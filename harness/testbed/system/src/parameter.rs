@@ -28,6 +28,7 @@ const KEYS_WITHOUT_PARAMETERS: &[&str] = &[
     "releases",
     "login",
     "leader",
+    "state",
     "http",
 ];
 

@@ -69,6 +69,10 @@ impl System {
         for (text, known) in self.leader.iter().flat_map(leader_query_texts) {
             check(text, known, &["leader"])?;
         }
+        if let Some(state) = &self.state {
+            state.command.iter().try_for_each(|text| check(text, QUESTION, &["state"]))?;
+            state.headers.values().try_for_each(|text| check(text, ANSWER, &["state"]))?;
+        }
 
         // Without a separator, `{peers}` becomes several arguments, so it can only stand as an argument of its own.
         let lacks_separator = |text: &&String| self.join_peers.is_none() && text.contains("{peers}");

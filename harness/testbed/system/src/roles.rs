@@ -210,6 +210,11 @@ impl FromIterator<NodeRole> for Roles {
 }
 
 impl NodeRole {
+    /// Returns true if it starts only after the role with that name.
+    pub fn waits_for(&self, name: &str) -> bool {
+        self.predecessors().any(|other| other == name)
+    }
+
     fn predecessors(&self) -> impl Iterator<Item = &String> {
         self.after.iter().chain(&self.after_start)
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::{env, fmt, iter, mem};
 
 use grudge_clients::Leader;
+use grudge_clients::StateQuery;
 use grudge_clients::http::{Call, HttpBinding, RequestLine};
 
 use super::node_context::{Substitute, substitute_plain};
@@ -186,16 +187,19 @@ impl System {
         }
     }
 
-    /// Returns the requests of `[http]` and `[leader]`.
+    /// Returns the requests of `[http]`, `[leader]` and `[state]`.
     pub(super) fn requests(&self) -> Vec<Call> {
         let of_http = self.http.iter().flat_map(|api| [Some(&api.read), Some(&api.write), api.cas.as_ref()]);
-        of_http.flatten().cloned().chain(self.leader.as_ref().and_then(Leader::call)).collect()
+        let of_questions =
+            [self.leader.as_ref().and_then(Leader::call), self.state.as_ref().and_then(StateQuery::call)];
+        of_http.flatten().cloned().chain(of_questions.into_iter().flatten()).collect()
     }
 
     /// Changes each of those requests.
     pub(super) fn change_requests(&mut self, mut change: impl FnMut(&mut Call)) {
         self.http.iter_mut().flat_map(calls).for_each(&mut change);
         self.leader.iter_mut().for_each(|leader| leader.change_call(&mut change));
+        self.state.iter_mut().for_each(|state| state.change_call(&mut change));
     }
 
     /// Returns the mask for what its nodes print.

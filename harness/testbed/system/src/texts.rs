@@ -46,7 +46,8 @@ impl System {
 
     /// Returns the arguments of the commands that run outside the nodes.
     pub(super) fn outside_arguments(&self) -> impl Iterator<Item = &String> {
-        self.leader.iter().flat_map(|leader| &leader.command).chain(&self.client).chain(&self.version)
+        let of_state = self.state.iter().flat_map(|state| &state.command);
+        self.leader.iter().flat_map(|leader| &leader.command).chain(of_state).chain(&self.client).chain(&self.version)
     }
 
     /// Returns every text in which parameters and secrets are replaced.
@@ -75,6 +76,7 @@ impl System {
         let mut commands = vec![&mut self.command, &mut self.beside, &mut self.init, &mut self.join, &mut self.setup];
         commands.extend([&mut self.client, &mut self.version].into_iter().chain(&mut self.args));
         commands.extend(self.leader.iter_mut().map(|leader| &mut leader.command));
+        commands.extend(self.state.iter_mut().map(|state| &mut state.command));
 
         let mut tables = vec![&mut self.environment, &mut self.files];
         let mut others: Vec<&mut String> = self.bootstrap.iter_mut().chain([&mut self.later]).collect();

@@ -1,6 +1,7 @@
 //! Programs for Maelstrom, here the one in `node.py`.
 
 pub(crate) mod bare;
+mod primary;
 
 use std::fs;
 use std::path::PathBuf;

@@ -6,6 +6,8 @@ import json
 import os
 import signal
 import sys
+import threading
+import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
@@ -18,6 +20,26 @@ requests = itertools.count()
 def ask_for_queue():
     """The simulation has no message queues. This one does not exist, so nothing is left on a real machine."""
     ctypes.CDLL(None).msgget(0x67727564, 0)
+
+
+def write_version():
+    """Marks a new folder with its format, and refuses one with another."""
+    version = state.with_name("version")
+    if not version.exists():
+        draft = version if mode == "marks in place" else state.with_name("draft")
+        draft.write_text("1")
+        draft.rename(version)
+    if version.read_text() != "1":
+        sys.exit("the folder has an unknown format")
+
+
+def keep_lease():
+    """Stops the server for good once it has missed its renewals for 8 s."""
+    while True:
+        before = time.monotonic()
+        time.sleep(1)
+        if time.monotonic() - before > 8:
+            server.shutdown()
 
 
 def save():
@@ -51,7 +73,12 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
+if mode.startswith("marks"):
+    write_version()
+
 server = HTTPServer((sys.argv[1], 8000), Handler)
+if mode == "has a lease":
+    threading.Thread(target=keep_lease, daemon=True).start()
 if mode.endswith("after a crash in a write") and state.with_suffix(".new").exists():
     if "asks for a queue" in mode:
         ask_for_queue()

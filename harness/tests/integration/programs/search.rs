@@ -13,6 +13,15 @@ const SEARCH: &str = "explore mine.toml --workload register --faults kill --rate
 /// The options of a search that only has to take place.
 const BRIEF: &str = "--runs 1 --time 4s";
 
+/// The sources that are switched off where a test is about one of the others.
+const SOURCES: [&str; 5] = ["outages", "drills", "crash-points", "first-starts", "variations"];
+
+/// Returns the option that leaves only these of the sources.
+fn only(sources: &[&str]) -> String {
+    let others: Vec<&str> = SOURCES.into_iter().filter(|source| !sources.contains(source)).collect();
+    format!("--without {}", others.join(","))
+}
+
 impl Checkout {
     fn with_server(source: &str, mode: &str) -> Option<Checkout> {
         let checkout = Checkout::new(mode)?;
@@ -47,6 +56,29 @@ fn a_correct_server_is_valid_at_all_its_crash_points() {
     let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let summary = checkout.run(&format!("{SEARCH} --runs 1 --time 15s"), 0);
     assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
+}
+
+#[test]
+fn only_a_server_that_refuses_what_its_first_start_has_left_fails_there() {
+    for (mode, code) in [("marks in place", 1), ("marks by a rename", 0)] {
+        let Some(checkout) = Checkout::with_server(REPLACING, mode) else { return };
+        let options = format!("--runs 8 --until-failure --shrink 0s {}", only(&["crash-points", "first-starts"]));
+        let report = checkout.search(&options, &[code]);
+
+        assert_eq!(report["sources"]["first-starts"]["findings"], code, "{report}");
+        assert_has(&report["first-starts"]["tried"].to_string(), "version");
+    }
+}
+
+#[test]
+fn the_matrix_shows_from_which_length_on_an_outage_is_fatal() {
+    let Some(checkout) = Checkout::with_server(REPLACING, "has a lease") else { return };
+    let line = format!("{} --runs 3 --shrink 0s", SEARCH.replace("kill", "pause"));
+
+    let summary = checkout.run(&line, 1);
+    let row =
+        summary.lines().map(|line| Vec::from_iter(line.split_whitespace())).find(|row| row.starts_with(&["pause"]));
+    assert_eq!(row, Some(vec!["pause", "ok", "BAD", "BAD"]), "{summary}");
 }
 
 #[test]

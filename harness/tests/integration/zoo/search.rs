@@ -9,11 +9,11 @@ use super::{SERVER, TWO_NODES, ZooTest};
 use crate::binary::{command, printed};
 
 #[test]
-fn a_finding_is_announced_before_the_other_measurements_end() {
+fn a_finding_is_announced_before_the_search_ends() {
     // Each node keeps values of its own, so the first run fails, which has no fault.
     let Some(test) = ZooTest::new(&format!("exec {SERVER} alone"), &[], "") else { return };
 
-    let line = "explore test.toml --real --faults kill --jobs 1 --runs 1 --shrink 0s --store store --json";
+    let line = "explore test.toml --real --faults kill --jobs 1 --shrink 0s --store store --json";
     let mut search = command(test.folder.path(), line);
     search.args(TWO_NODES).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut running = search.spawn().expect("the binary was built");
@@ -33,7 +33,6 @@ fn a_finding_is_announced_before_the_other_measurements_end() {
     let printed = format!("{}{said}", printed(&output));
     assert_eq!(output.status.code(), Some(1), "{printed}");
 
-    // A search that is left alone measures two restarts after its first run.
     let report: Value = serde_json::from_slice(&output.stdout).expect("the report is JSON");
-    assert!(report["coverage"]["measuring-runs"].as_u64().is_some_and(|runs| runs < 3), "{printed}");
+    assert_eq!(report["interrupted"], true, "{printed}");
 }

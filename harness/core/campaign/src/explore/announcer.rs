@@ -16,7 +16,7 @@ pub(super) struct Announcer {
 
 impl Announcer {
     pub(super) fn new() -> Announcer {
-        // Many faults of a search are shorter than an election on purpose, so only its measurements warn of a failover.
+        // Many faults of a search are shorter than an election on purpose, so only its long outages warn of a failover.
         Announcer { symptoms: Vec::new(), topics: BTreeSet::from([NO_FAILOVER.to_owned()]) }
     }
 

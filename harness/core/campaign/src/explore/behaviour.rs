@@ -15,13 +15,16 @@ use grudge_testbed::finding::first_words;
 use grudge_testbed::nemesis::episodes::cues::{Cue, Cues};
 use serde::{Deserialize, Serialize};
 
-use super::feedback::Sites;
+use super::sites::Sites;
 use super::timeline::{Happening, What};
 
 /// A node that has applied so many entries fewer than another is behind, and not just about to apply them.
 const BEHIND: u64 = 2;
 
-/// The hash of a feature, or of a [site](super::feedback).
+/// The length of the sequences of messages that are sites. Longer ones would differ in every run.
+const MESSAGES_IN_SEQUENCE: usize = 3;
+
+/// The hash of a feature, or of a [site](super::sites).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Feature(u32);
 
@@ -71,6 +74,8 @@ struct NodeView<'a> {
     has_led: bool,
     /// The different cues since the cluster last changed, the latest last.
     cues: Vec<&'a Cue>,
+    /// The last messages that it has sent or received, without repetitions in a row.
+    messages: [Option<&'a Cue>; MESSAGES_IN_SEQUENCE],
 }
 
 impl Feature {
@@ -99,11 +104,10 @@ impl Behaviour {
                 outcomes.features.insert(Feature::of(("outcome", workload, &event.f, &outcome, fault)));
 
                 // An error comes from the same code, whichever operation meets it.
-                let at = Duration::from_nanos(event.time);
-                outcomes.sites.add(outcome, at);
+                outcomes.sites.add(outcome);
 
                 if event.kind == Kind::Ok {
-                    outcomes.sites.add(&event.f, at);
+                    outcomes.sites.add(&event.f);
                     outcomes.succeeded.insert(event.f.to_string());
                 }
             }
@@ -132,6 +136,13 @@ impl Behaviour {
             match what {
                 What::FaultBegan(kind) => self.add(("hit", kind, views[node].cues.last())),
                 What::Cue(cue) => {
+                    // Nodes without roles and logs show only by their messages in which order things have happened.
+                    if let Some(sequence) = views[node].add_message(cue)
+                        && sequence.iter().flatten().any(|cue| telling.binary_search(cue).is_ok())
+                    {
+                        self.sites.add(sequence);
+                    }
+
                     let is_first = !views[node].cues.contains(&cue);
                     if telling.binary_search(&cue).is_ok() {
                         let earlier = self.count(cue, at);
@@ -146,7 +157,7 @@ impl Behaviour {
 
                         let own = state(&views, node);
                         self.add(("cue", cue, own));
-                        self.sites.add((cue, own.role, own.is_behind, own.has_old_epoch), at);
+                        self.sites.add((cue, own.role, own.is_behind, own.has_old_epoch));
 
                         if let Some((other, before)) = last.replace((node, cue)) {
                             self.add(("pair", before, cue, other == node));
@@ -180,7 +191,19 @@ impl Behaviour {
     }
 }
 
-impl NodeView<'_> {
+impl<'a> NodeView<'a> {
+    /// Returns the last messages, if this cue is one of another type than the message before it.
+    fn add_message(&mut self, cue: &'a Cue) -> Option<[Option<&'a Cue>; MESSAGES_IN_SEQUENCE]> {
+        let is_message = matches!(cue, Cue::Observed(Observation::Sent(_) | Observation::Received(_)));
+        if !is_message || self.messages[0] == Some(cue) {
+            return None;
+        }
+
+        self.messages.rotate_right(1);
+        self.messages[0] = Some(cue);
+        Some(self.messages)
+    }
+
     fn update(&mut self, what: &What) {
         match what {
             What::Applied(position) => self.applied = *position,
@@ -189,7 +212,7 @@ impl NodeView<'_> {
                 self.role = Some(*role);
                 self.has_led = *role == ObservedRole::Leader || (self.has_led && *role == ObservedRole::Looking);
             }
-            What::Cue(_) | What::Sent(_) => {}
+            What::Cue(_) => {}
             What::FaultBegan(kind) => {
                 self.faults.push(*kind);
                 if kind.about().keeps_down {

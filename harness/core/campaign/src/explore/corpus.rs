@@ -19,9 +19,10 @@ use super::Mechanism;
 use super::behaviour::{Feature, Moment};
 use super::drawn_test::DrawnTest;
 use super::measurements::Measurements;
+use super::occasions::has_short_episodes;
 use super::recording::Essence;
+use super::sources::checklist::AttemptCounts;
 use super::space::SearchSpace;
-use super::tour::Attempts;
 
 /// The most tests that are kept, since the whole file is written every minute. Those whose feature has become the most
 /// common go first.
@@ -66,7 +67,7 @@ pub(super) struct Corpus {
     /// Tests that have failed, which the next search runs first.
     pub(super) failures: Vec<DrawnTest>,
     #[serde(default, rename = "crash-points", skip_serializing_if = "BTreeMap::is_empty")]
-    pub(super) tour: Attempts,
+    pub(super) attempts: AttemptCounts,
     /// What the last search has measured, by the command that runs a test in its world.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     measured: BTreeMap<String, KeptMeasurements>,
@@ -165,7 +166,7 @@ impl Corpus {
         self.runs = self.runs.max(other.runs);
         self.turns = self.turns.max(other.turns);
         keep_higher_counts(&mut self.features, other.features);
-        keep_higher_counts(&mut self.tour, other.tour);
+        keep_higher_counts(&mut self.attempts, other.attempts);
 
         for (world, kept) in other.measured {
             self.measured.entry(world).or_insert(kept);
@@ -195,7 +196,8 @@ impl Corpus {
         }
 
         // Only scripts of episodes can be varied. Each of them opens after a calm, and ends with the main phase.
-        let is_drawn = essence.spec.script.first().is_some_and(|step| step.calm().is_some());
+        let opens_in_calm = essence.spec.script.first().is_some_and(|step| step.calm().is_some());
+        let is_drawn = opens_in_calm && has_short_episodes(&essence.spec);
         let is_in_reach = |moment: &&Moment| is_drawn && moment.at < essence.spec.time.unsigned_abs();
         for moment in essence.behaviour.moments.iter().filter(is_in_reach) {
             self.offer(essence, moment);

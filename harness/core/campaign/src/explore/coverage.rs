@@ -10,10 +10,10 @@ use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::points;
 use serde::{Deserialize, Serialize};
 
-use super::feedback::CurvePoint;
 use super::functions::ProgramReport;
-use super::planner::Planner;
+use super::knowledge::Knowledge;
 use super::recording::Essence;
+use super::sites::CurvePoint;
 use super::space::LeftOut;
 use crate::symptom::brief;
 
@@ -28,7 +28,7 @@ const MAX_KEPT_DOUBTS: usize = 8;
 #[serde(default, rename_all = "kebab-case")]
 pub(crate) struct Coverage {
     pub(super) runs: u64,
-    /// Those of them that only measured the system.
+    /// Those of them that were meant to have no fault.
     pub(super) measuring_runs: u64,
     /// Those of the others that had a fault, and were checked to their end or have failed.
     pub(super) runs_with_faults: u64,
@@ -179,21 +179,16 @@ impl Coverage {
         self.errors.values().map(|setback| setback.runs).sum()
     }
 
-    pub(super) fn outlook(&self, planner: &Planner) -> Outlook {
-        let Planner { space, cues, corpus, .. } = planner;
+    /// Returns what is left, given what the search knows and what its sources have left out.
+    pub(super) fn outlook(&self, known: &Knowledge, left_out: Vec<LeftOut>) -> Outlook {
+        let Knowledge { space, cues, corpus, .. } = known;
         let kinds = space.kinds().into_iter().map(|kind| kind.to_string());
         let failpoints = space.system.replica.map(points).unwrap_or_default().into_iter();
         let not_reached = failpoints.filter(|point| !self.reached.contains(&Cue::Point(*point)));
         let requests = space.api_workload().and_then(|info| info.whole_api()).unwrap_or_default().into_iter();
 
         Outlook {
-            left_out: space
-                .left_out
-                .iter()
-                .cloned()
-                .chain(planner.missing_crash_points())
-                .chain(planner.missing_functions())
-                .collect(),
+            left_out: space.left_out.iter().cloned().chain(left_out).chain(known.missing_functions()).collect(),
             workloads_not_checked: space
                 .workloads
                 .iter()
@@ -204,8 +199,8 @@ impl Coverage {
             faults_not_injected: kinds.filter(|kind| !self.faults.contains_key(kind)).collect(),
             failpoints_not_reached: not_reached.map(|point| value_name(&point)).collect(),
             cues_not_hit: cues.all().map(Cue::to_string).filter(|cue| !self.cues.contains_key(cue)).collect(),
-            curve: planner.feedback.curve(),
-            programs: planner.functions.report(),
+            curve: known.sites.curve(),
+            programs: known.functions.report(),
             corpus_runs: corpus.runs,
             corpus_tests: corpus.tests(),
             features: corpus.features(),

@@ -4,9 +4,8 @@
 //! run also has that defect's symptom, or if that defect's faults alone cause it. Every discovery keeps its own run all
 //! the same, so a second defect that the same faults expose is not lost.
 //!
-//! The small test of state machines keeps a fault only if none of 60 seeds fails without it. That of real processes
-//! repeats the needed faults of the failing episode, with a seed that has failed. If a simulated run cannot be shrunk
-//! in time, its small test is the original one up to its violation.
+//! In simulation, the small test is at worst the original one up to its violation. That of real processes repeats the
+//! needed faults of the failing episode.
 
 use std::path::Path;
 use std::time::Duration;
@@ -52,6 +51,9 @@ pub(crate) struct Defect {
 pub(super) struct Sign {
     pub(super) symptoms: Vec<Symptom>,
     pub(super) workload: String,
+    /// The source that has drawn the first test with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) source: Option<String>,
     /// The number of the first run with it.
     pub(super) first_run: u64,
     /// The seconds from the beginning of the search to the end of that run.
@@ -182,6 +184,7 @@ impl Sign {
         Sign {
             symptoms: discovery.symptoms.clone(),
             workload: discovery.spec.workload.clone(),
+            source: discovery.source.map(|source| source.to_string()),
             first_run: discovery.number,
             seconds: discovery.after.as_secs_f64(),
             runs: discovery.runs,

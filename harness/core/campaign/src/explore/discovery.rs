@@ -9,6 +9,7 @@ use grudge_testbed::store::RunFolder;
 
 use super::circumstances::Circumstances;
 use super::recording::Essence;
+use super::sources::SourceName;
 use crate::symptom::Symptom;
 
 /// A run that has failed in a new way.
@@ -24,6 +25,8 @@ pub(super) struct Discovery {
     pub(super) folder: RunFolder,
     /// The second of the run at which its violation showed.
     pub(super) moment: Option<f64>,
+    /// The source of its test; none for the run without faults, and for a test that was repeated.
+    pub(super) source: Option<SourceName>,
     /// The number of the run in its search, from 1.
     pub(super) number: u64,
     /// The time since the search began.
@@ -52,6 +55,7 @@ impl Discovery {
             schedule,
             folder: run.folder,
             moment,
+            source: None,
             number,
             after,
             runs: 1,

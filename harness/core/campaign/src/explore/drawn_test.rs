@@ -21,6 +21,8 @@ pub(super) struct DrawnTest {
     resume: bool,
     burst: Option<SignedDuration>,
     lull: Option<SignedDuration>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    fade: Option<SignedDuration>,
     timeout: SignedDuration,
     parameters: ParameterValues,
     time: SignedDuration,
@@ -49,6 +51,7 @@ impl DrawnTest {
             resume: spec.resume,
             burst: spec.burst,
             lull: spec.lull,
+            fade: spec.fade,
             timeout: spec.timeout,
             parameters: spec.parameters.clone(),
             time: spec.time,
@@ -61,11 +64,13 @@ impl DrawnTest {
 
     /// Returns only the workload, the load and the parameters of a test.
     pub(super) fn settings_of(spec: &TestSpec) -> DrawnTest {
-        DrawnTest { time: SignedDuration::ZERO, seed: 0, faults: Vec::new(), ..DrawnTest::without_script(spec) }
-    }
-
-    pub(super) fn with_nodes(self, nodes: usize) -> DrawnTest {
-        DrawnTest { nodes, ..self }
+        DrawnTest {
+            time: SignedDuration::ZERO,
+            seed: 0,
+            faults: Vec::new(),
+            fade: None,
+            ..DrawnTest::without_script(spec)
+        }
     }
 
     /// Returns the whole test, with all that the user has fixed for this search.
@@ -76,6 +81,7 @@ impl DrawnTest {
         let spec = TestSpec {
             time: drawn.time,
             overtime,
+            fade: base.fade.or(drawn.fade),
             seed: drawn.seed,
             faults: drawn.faults,
             script: drawn.script,

@@ -36,12 +36,10 @@ pub(super) struct Effort {
     cost: Cost,
     pub(super) lookahead: Lookahead,
 
-    /// How often an election and a restart are measured. One may take twice as long as most.
-    pub(super) measuring_tries: usize,
-    /// The length of the run that measures a healthy system. The budget does not limit it.
+    /// The length of the run without faults. The budget does not limit it.
     pub(super) healthy_run: Duration,
-    /// Set if the runs of the search correct the measurements, and the next search begins with those.
-    pub(super) refines_measurements: bool,
+    /// The sources that leave their faults to chance get so many times their share.
+    pub(super) weight_of_chance: u32,
 
     pub(super) rates: Rates,
     /// The same for a workload of a whole API, which has far more kinds of requests to combine.
@@ -53,14 +51,10 @@ pub(super) struct Effort {
 
     /// Runs that have a main workload.
     pub(super) main_workload: Chance,
-    /// The same beside crash points and drills, which mostly have a main workload themselves.
-    pub(super) main_workload_beside_crash_points: Chance,
     /// Set if each basic workload gets a test before any is drawn.
     pub(super) tries_basic_workloads_first: bool,
     /// Set if some tests get spare workers, for a moment that many runs meet by chance.
     pub(super) has_spare_workers: bool,
-    /// Set if leads get further runs. Many runs gain nothing by that (docs/figures.md).
-    pub(super) follows_leads: bool,
 
     /// Set if a known symptom under other [circumstances](super::circumstances) is a further discovery.
     pub(super) tells_circumstances_apart: bool,
@@ -83,10 +77,9 @@ impl Effort {
         Effort {
             cost,
             lookahead: Lookahead::Batches,
-            measuring_tries: 5,
             // A few hundred operations would end before the first snapshot.
             healthy_run: Duration::from_secs(30),
-            refines_measurements: false,
+            weight_of_chance: 8,
             // Such a run costs by its operations, so each range gets about the same processor time.
             rates: &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)],
             api_rates: &[(45..135, 2), (135..400, 1)],
@@ -94,10 +87,8 @@ impl Effort {
             max_operations: None,
             // There are enough runs for the rest to go round all other workloads.
             main_workload: Chance::new(50, 100),
-            main_workload_beside_crash_points: Chance::new(50, 100),
             tries_basic_workloads_first: false,
             has_spare_workers: false,
-            follows_leads: false,
             tells_circumstances_apart: false,
             grouping_seeds: MEASURING_SEEDS,
         }
@@ -107,18 +98,16 @@ impl Effort {
         Effort {
             cost,
             lookahead: Lookahead::Growing,
-            measuring_tries: 1,
-            healthy_run: Duration::from_secs(5),
-            refines_measurements: true,
+            healthy_run: Duration::from_secs(3),
+            weight_of_chance: 1,
             rates: RATES_OF_FEW_RUNS,
             api_rates: RATES_OF_FEW_RUNS,
             max_slowdown: 1.0,
             max_operations: cost.operations_within(TIME_FOR_OPERATIONS),
-            main_workload: Chance::new(65, 100),
-            main_workload_beside_crash_points: Chance::new(25, 100),
+            // The other sources mostly have a main workload.
+            main_workload: Chance::new(35, 100),
             tries_basic_workloads_first: true,
             has_spare_workers: true,
-            follows_leads: true,
             tells_circumstances_apart: true,
             grouping_seeds: 0,
         }
@@ -135,9 +124,14 @@ impl Effort {
         whole_seconds((RECOVERIES * recovery).clamp(shortest, MAX_LENGTH))
     }
 
+    /// Returns the limit for the length of a run that only waits, in a search with this budget.
+    pub(super) fn longest_idle(&self, budget: Duration) -> Duration {
+        whole_seconds(self.cost.length_within(budget / LONGEST_RUN_PART)).max(Duration::from_secs(1))
+    }
+
     /// Returns the limit for the length of any run with this rate, in a search with this budget.
     pub(super) fn longest(&self, rate: Option<f64>, recovery: Duration, budget: Duration) -> Duration {
-        let by_budget = whole_seconds(self.cost.length_within(budget / LONGEST_RUN_PART)).max(Duration::from_secs(1));
+        let by_budget = self.longest_idle(budget);
         let Some(operations) = self.max_operations else { return by_budget };
 
         let affordable = rate.map_or(0.0, |rate| operations / rate);
@@ -181,7 +175,7 @@ mod tests {
         // Its time passes twenty times as fast as that of the machine, and no run repeats.
         let fast = Cost { start: Duration::ZERO, second: Duration::from_millis(50), operation: Duration::ZERO };
         let effort = Effort::new(fast, false);
-        assert_eq!((effort.lookahead, effort.follows_leads), (Lookahead::None, false));
+        assert_eq!((effort.lookahead, effort.has_spare_workers), (Lookahead::None, false));
         assert_eq!(effort.longest(None, RECOVERY, budget), Duration::from_secs(3_000));
 
         // It boots machines, and emulates their processors.

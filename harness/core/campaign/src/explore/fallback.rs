@@ -3,10 +3,10 @@
 //! A node that spins for ever keeps the simulation from judging its run. Whether that run is excused, halted or given up
 //! depends on the loop and on the speed of the machine, so all three are treated as suspects.
 //!
-//! A simulated run is given up if 4 s of it take more than 30 s, and longer than all measuring runs took. A real run is
+//! A simulated run is given up if 4 s of it take more than 30 s, and longer than the control took. A real run is
 //! inconclusive if its operations only time out after the faults, while it shares processors that are over 95% busy.
 //!
-//! The simulation is also left if it cannot finish a measuring run, or needs over a minute for 4 s of one. A search
+//! The simulation is also left if it cannot finish the control, or needs over a minute for 4 s of it. A search
 //! that has moved reports only its runs on real processes. If it had halted at a spinning thread, and the real try
 //! misses a fault or cannot be checked, the search is inconclusive.
 

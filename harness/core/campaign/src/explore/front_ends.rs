@@ -25,7 +25,16 @@ const GROWTH: u64 = 4;
 /// The runs of the first round, which together cost about as much as those before it. Each further round has twice as
 /// many, so that a long search belongs mostly to the state machines.
 const RUNS_OF_FIRST_ROUND: u64 = 20;
-/// No round begins with less time than this, since most of it would go to measurements.
+/// So few runs have to go round the workloads and the calls on files.
+const LEFT_TO_STATE_MACHINES: [Mechanism; 6] = [
+    Mechanism::Variations,
+    Mechanism::Feedback,
+    Mechanism::Outages,
+    Mechanism::Drills,
+    Mechanism::Storms,
+    Mechanism::FirstStarts,
+];
+/// No round begins with less time than this, since it would hardly get beyond its first run.
 const MIN_TIME: Duration = Duration::from_secs(15);
 
 /// The world in which the replicas run as programs, and the request as it holds there.
@@ -82,8 +91,7 @@ impl FrontEnds {
                 merge: &[],
                 budget: search.budget.left(),
                 runs: Some(RUNS_OF_FIRST_ROUND << all.rounds.len()),
-                // So few runs have to go round the workloads and the calls on files.
-                without: &[settings.without, &[Mechanism::Variations, Mechanism::Feedback]].concat(),
+                without: &[settings.without, &LEFT_TO_STATE_MACHINES].concat(),
                 on_progress: &|progress| match progress {
                     Progress::Searching { .. } => {}
                     finding => (settings.on_progress)(finding),

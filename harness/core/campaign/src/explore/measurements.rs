@@ -1,4 +1,4 @@
-//! The times by which a system lives. The measuring runs give the first values, and later runs correct them.
+//! The times by which a system lives. Each fault that comes alone shows some of them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,7 +31,10 @@ pub(crate) struct Measurements {
 impl Measurements {
     pub(super) fn scale(&self, spec: &TestSpec) -> TimeScale {
         let restart = Duration::from_secs_f64(self.start.unwrap_or_default() + self.catch_up.unwrap_or_default());
-        let election = self.election.map_or(DEFAULT_ELECTION.max(restart), Duration::from_secs_f64);
+
+        // Nodes that do not tell their roles may still elect a leader, and then mostly do so before they serve again.
+        let guess = if spec.nodes > 1 { DEFAULT_ELECTION.max(restart) } else { DEFAULT_ELECTION };
+        let election = self.election.map_or(guess, Duration::from_secs_f64);
         TimeScale {
             election: election.max(MIN_ELECTION),
             restart,
@@ -59,15 +62,6 @@ impl MeasurementLog {
         self.catch_up.add(values.catch_up);
         self.election.add(values.election);
         self.snapshot_every = values.snapshot_every.or(self.snapshot_every);
-    }
-
-    /// Returns the number of elections that count.
-    pub(super) fn elections(&self) -> usize {
-        self.election.0.len()
-    }
-
-    pub(super) fn replace_elections(&mut self, newer: MeasurementLog) {
-        self.election = newer.election;
     }
 
     /// Returns the median of each time.

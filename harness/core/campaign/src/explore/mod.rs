@@ -1,11 +1,10 @@
 //! The search for defects that nobody has described.
 //!
-//! 1. It [measures](measure) the system, for the units in which faults are drawn.
-//! 2. The [planner] draws tests from the [space] of workloads, settings and [episodes](grudge_testbed::nemesis::episodes),
-//!    and those of the [tour] of all calls on files and types of messages.
-//! 3. The [search] runs them. From the [timeline] of each run it learns the [occasions] on which nodes do what, and
-//!    whether its [behaviour] is new. The ways to its moments join the [corpus], and the planner varies them.
-//!    [Feedback](feedback) gives more runs to what the code has seldom reached.
+//! 1. The [control] shows that the system works without faults.
+//! 2. The [planner] draws tests from several [sources], among which the [scheduler] shares the time. They choose from the
+//!    [space] of workloads, settings and faults.
+//! 3. The [search] runs the tests. The [timeline] of each run adds to its [knowledge]: the system's times, the [occasions]
+//!    on which nodes do what, and the [sites] that were reached. Ways to new [behaviour] join the [corpus].
 //! 4. Runs that fail in a new way are [discoveries](discovery), which are grouped into [defects], shrunk and explained.
 //!
 //! Nothing here knows a particular system or bug. The lengths, rates and tries that fit a world are its [effort].
@@ -15,19 +14,21 @@ mod announcer;
 mod behaviour;
 mod chance;
 mod circumstances;
+mod control;
 mod corpus;
 mod coverage;
 mod defects;
 mod discovery;
 mod drawn_test;
 mod effort;
+mod failover;
 mod fallback;
-mod feedback;
 mod front_ends;
 mod functions;
+mod knowledge;
 mod log_template;
-mod measure;
 mod measurements;
+mod mechanism;
 mod occasions;
 mod planner;
 mod queue;
@@ -36,22 +37,22 @@ mod real_try;
 mod recording;
 mod recovery;
 mod report;
-mod scouts;
+mod scheduler;
 mod search;
+mod sites;
 mod snapshots;
+mod sources;
 mod space;
 mod stored;
 mod summary;
 mod timeline;
-mod tour;
-mod tour_point;
-mod workload_choice;
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use control::Control;
 use corpus::Corpus;
 pub use fallback::Obstacle;
 pub use front_ends::AsPrograms;
@@ -61,12 +62,14 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::store;
 use jiff::Timestamp;
-use measure::{MissedElection, Survey};
-pub use planner::Mechanism;
+use knowledge::Knowledge;
+pub use mechanism::Mechanism;
 use planner::Planner;
 use real_try::RealTry;
+use recording::Recording;
 pub use report::SearchReport;
 use search::Search;
+pub use sources::DrillFile;
 use space::SearchSpace;
 pub use space::{LeftOut, SearchRequest};
 pub use stored::StoredSearch;
@@ -98,6 +101,8 @@ pub struct Exploration<'a> {
     /// The time for shrinking and explaining; a part of the budget if absent.
     pub shrink: Option<Duration>,
     pub without: &'a [Mechanism],
+    /// The user's own drills.
+    pub drills: &'a [DrillFile],
     /// Set to neither read nor write the corpus of the store.
     pub fresh: bool,
     pub store: &'a Path,
@@ -137,9 +142,8 @@ struct Searched<'a> {
     search: Search<'a>,
     front_ends: Option<FrontEnds>,
     real_tries: Vec<RealTry>,
-    /// The time that the measurements have taken.
+    /// The time that the control has taken.
     measuring: Duration,
-    missed_election: Option<MissedElection>,
     /// Set if this machine cannot inject a fault that the user has named.
     lacks_named_fault: bool,
 }
@@ -188,17 +192,19 @@ impl Exploration<'_> {
 
         let seconds = began.elapsed().as_secs_f64();
         let Search { planner, coverage, discoveries, budget, .. } = searched.search;
+        let known = &planner.known;
 
         // With a finding near its end, the search takes longer than its budget.
         let time = self.shrink.unwrap_or(budget.left().max(self.time_for_shrinking()));
-        let mut defects = defects::of(discoveries, self, &planner.space.effort, &mut lab, &folder, Budget::of(time))?;
+        let mut defects = defects::of(discoveries, self, &known.space.effort, &mut lab, &folder, Budget::of(time))?;
 
         let mut front_ends = searched.front_ends;
         defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
-        planner.functions.save(&folder)?;
+        known.functions.save(&folder)?;
 
+        let reports = planner.reports();
         let mut report = SearchReport {
-            system: planner.space.base().system.to_string(),
+            system: known.space.base().system.to_string(),
             simulated: self.world.repeats_exactly(),
             not_simulated,
             real_tries: searched.real_tries,
@@ -211,11 +217,14 @@ impl Exploration<'_> {
             side_by_side: lab.width(),
             without,
             interrupted: interrupt::requested(),
-            measurements: planner.log.medians(),
-            crash_points: planner.tour.crash_points(),
-            message_faults: planner.tour.messages(),
-            missed_election: searched.missed_election,
-            outlook: coverage.outlook(&planner),
+            measurements: known.log.medians(),
+            sources: planner.tallies(),
+            outages: reports.outages,
+            crash_points: reports.crash_points,
+            first_starts: reports.first_starts,
+            message_faults: reports.message_faults,
+            missed_election: known.failover.missed_election(),
+            outlook: coverage.outlook(known, reports.left_out),
             coverage,
             defects,
             front_ends,
@@ -244,7 +253,7 @@ impl Exploration<'_> {
         request
     }
 
-    /// Measures the system, and runs tests until the search is over. Those that fail are kept in `folder`.
+    /// Runs the control, and then tests until the search is over. Those that fail are kept in `folder`.
     fn search<'a>(
         &'a self,
         mut space: SearchSpace,
@@ -253,30 +262,26 @@ impl Exploration<'_> {
         folder: &'a Path,
         began: Instant,
     ) -> Result<Result<Searched<'a>, Obstacle>, Failure> {
-        let known = corpus.measurements(&space).unwrap_or_default();
-        let mut survey = Survey::new(&space, folder, self);
-
         let (mut real_tries, failure) = obstacle.map(|it| (it.tries, it.failure)).unwrap_or_default();
-        match &failure {
-            None => survey.take(lab, known)?,
-            Some(run) => {
-                survey.announcer.announce(&run.symptoms, &[], &run.spec, self.on_progress);
 
-                // The finding is reported, whatever becomes of the rest of the search.
-                if !self.until_failure
-                    && let Err(error) = survey.take(lab, known)
-                {
-                    tracing::warn!("the system could not be measured on real processes: {error}");
-                }
+        let control = match Control::run(&space, self, lab) {
+            // The finding is reported, whatever becomes of the rest of the search.
+            Err(error) if failure.is_some() => {
+                tracing::warn!("the system could not be run on real processes without faults: {error}");
+                Control::Interrupted
             }
-        }
-        if let Some(reason) = survey.obstacle {
-            return Ok(Err(Obstacle::new(&reason)));
-        }
-
+            control => control?,
+        };
         let measuring = began.elapsed();
-        let mut missed_election = survey.missed_election();
-        let Survey { lacking, runs, announcer, log, .. } = survey;
+
+        let (control, lacking) = match control {
+            Control::Run { recording, lacking } => (Some(*recording), lacking),
+            Control::Obstacle(obstacle) => return Ok(Err(obstacle)),
+            Control::Interrupted => (None, Vec::new()),
+        };
+        space.has_leader_by_traffic = space.system.is_maelstrom()
+            && !space.can_ask_for_leader()
+            && control.as_ref().is_some_and(Recording::has_leader);
 
         let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
         let why = format!("this machine cannot inject them; `{} doctor` says why", program::name());
@@ -284,9 +289,13 @@ impl Exploration<'_> {
         space.require_faults()?;
 
         let without = self.switched_off(&space);
-        let planner = Planner::new(space, log, corpus, &without, self.budget, self.own_shard());
-        let mut search = Search::new(self, announcer, planner, folder, corpus_file, began);
-        search.learn_from_survey(runs)?;
+        let known = Knowledge::new(space, corpus, &without, self.budget);
+        let planner = Planner::new(known, self.own_shard(), self.drills);
+
+        let mut search = Search::new(self, planner, folder, corpus_file, began);
+        if let Some(control) = control {
+            search.take_control(control)?;
+        }
         if let Some(failure) = failure {
             search.take_recording(*failure)?;
         }
@@ -298,12 +307,9 @@ impl Exploration<'_> {
             Ok(tries) => real_tries.extend(tries),
             Err(obstacle) => return Ok(Err(obstacle)),
         }
-        if known.election.is_some() {
-            missed_election = search.confirm_failover(lab)?;
-        }
 
         search.save_corpus()?;
-        Ok(Ok(Searched { search, front_ends, real_tries, measuring, missed_election, lacks_named_fault }))
+        Ok(Ok(Searched { search, front_ends, real_tries, measuring, lacks_named_fault }))
     }
 
     /// Returns the mechanisms that are not used, in their order.

@@ -15,8 +15,8 @@ use grudge_testbed::nemesis::{Schedule, Trigger};
 use grudge_testbed::spec::TestSpec;
 
 use super::recording::Recording;
+use super::sources::checklist::Place;
 use super::timeline::{Happening, What};
-use super::tour_point::Place;
 
 /// Roles that the nodes took before the run are reported at its beginning, so its calm begins only at this time.
 const CALM_BEGINS: Duration = Duration::from_millis(150);
@@ -31,6 +31,12 @@ pub(super) struct Sample {
     pub(super) cues: Vec<Cue>,
 }
 
+/// A call on the files of a pattern.
+pub(super) struct CallOnFile {
+    pub(super) call: FileCall,
+    pub(super) file: String,
+}
+
 /// A place, as one run has shown it.
 pub(super) struct Sighting {
     pub(super) place: Place,
@@ -39,7 +45,7 @@ pub(super) struct Sighting {
     /// The faults that have first led to a call, unless it came in a calm cluster.
     pub(super) approach: Option<Approach>,
     /// The test of its run, up to the episode of that approach. If runs repeat exactly, the two lead to the call again.
-    pub(super) prelude: Option<TestSpec>,
+    pub(super) earlier_run: Option<TestSpec>,
     /// Set if several nodes have come to it, or one for longer than a temporary file lasts.
     pub(super) recurs: bool,
     /// The mean time after which a node that comes to it does so again. Calls in quick succession count once.
@@ -61,13 +67,19 @@ struct Tally<'a> {
     nodes: Vec<usize>,
 }
 
+/// Returns true if other tests can repeat the episodes of this one. The faults of a storm never end, a long outage
+/// is too costly unless the load fades, and a later wipe would be no first start.
+pub(super) fn has_short_episodes(spec: &TestSpec) -> bool {
+    spec.fade.is_none() && !spec.has_first_start() && spec.script.iter().all(|step| step.hold.is_some())
+}
+
 /// Returns the different places in a run, without those that only its first start has come to.
 pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
     let mut tallies: BTreeMap<(Option<FileCall>, &str), Tally<'_>> = BTreeMap::new();
     for happening in run.timeline.iter().filter(|happening| happening.at >= CALM_BEGINS) {
         let key = match &happening.what {
             What::Cue(Cue::File(call, file)) => (Some(*call), file.as_str()),
-            What::Cue(Cue::Observed(Observation::Sent(kind))) | What::Sent(kind) => (None, kind.as_str()),
+            What::Cue(Cue::Observed(Observation::Sent(kind))) => (None, kind.as_str()),
             _ => continue,
         };
 
@@ -85,7 +97,7 @@ pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
     for ((call, name), Tally { first, last, count, nodes }) in tallies {
         let cue = if let What::Cue(cue) = &first.what { Some(cue) } else { None };
         let occasion = cue.map_or(Occasion::Calm, |cue| likeliest_occasion(cue, samples));
-        let caused = cue.filter(|_| call.is_some() && occasion != Occasion::Calm);
+        let caused = cue.filter(|_| call.is_some() && occasion != Occasion::Calm && has_short_episodes(&run.spec));
         let at = if caused.is_some() { time_of_call(first.at, &run.schedule) } else { first.at };
         let episode = caused.and_then(|_| episode_at(at, &run.spec.script, &run.schedule));
 
@@ -93,7 +105,8 @@ pub(super) fn sightings(run: &Recording, samples: &[Sample]) -> Vec<Sighting> {
             place: call.map_or_else(|| Place::Message(name.to_owned()), |call| Place::Call(call, name.to_owned())),
             occasion,
             approach: caused.and_then(|cue| Approach::to(cue, &[at], &run.spec.script, &run.schedule)),
-            prelude: episode.map(|it| TestSpec { script: run.spec.script[..it.start].to_vec(), ..run.spec.clone() }),
+            earlier_run: episode
+                .map(|it| TestSpec { script: run.spec.script[..it.start].to_vec(), ..run.spec.clone() }),
             recurs: nodes.len() > 1 || last - first.at > LIFE_OF_TEMPORARY_FILE,
             interval: length * nodes.len() as u32 / count,
         });
@@ -115,11 +128,24 @@ fn time_of_call(recorded: Duration, schedule: &Schedule) -> Duration {
 
 /// Removes the calls on files that belong to the first start of the nodes, which lasts until an operation has succeeded.
 /// A server may open its port before its files, and those calls would be taken for its routine. If a crash interrupts
-/// them, they would be taken for its recovery.
-pub(super) fn drop_calls_of_first_start(timeline: &mut Vec<Happening>, first_success: Option<Duration>) {
+/// them, they would be taken for its recovery. Returns the different ones, in their order.
+pub(super) fn take_calls_of_first_start(
+    timeline: &mut Vec<Happening>,
+    first_success: Option<Duration>,
+) -> Vec<CallOnFile> {
     let end = first_success.map_or(Duration::MAX, |success| success + RECORDING_DELAY);
     let early = timeline.partition_point(|happening| happening.at < end);
-    timeline.extract_if(..early, |happening| matches!(happening.what, What::Cue(Cue::File(..)))).for_each(drop);
+
+    let mut seen = BTreeSet::new();
+    let mut calls = Vec::new();
+    for happening in timeline.extract_if(..early, |happening| matches!(happening.what, What::Cue(Cue::File(..)))) {
+        if let What::Cue(Cue::File(call, file)) = happening.what
+            && seen.insert((call, file.clone()))
+        {
+            calls.push(CallOnFile { call, file });
+        }
+    }
+    calls
 }
 
 /// Returns the time at which the first fault has begun, or the end of all time.
@@ -204,7 +230,7 @@ mod tests {
         let mut timeline = Vec::from([1, 2, 3].map(call));
         timeline.insert(0, Happening { at: Duration::ZERO, node: 0, what: What::FaultBegan(FaultKind::Kill) });
 
-        drop_calls_of_first_start(&mut timeline, Some(Duration::from_secs(2)));
+        take_calls_of_first_start(&mut timeline, Some(Duration::from_secs(2)));
         assert_eq!(Vec::from_iter(timeline.iter().map(|it| it.at.as_secs())), [0, 3]);
     }
 }

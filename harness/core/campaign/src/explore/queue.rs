@@ -3,16 +3,16 @@
 //! Where runs repeat exactly, a test is drawn once a fixed number of runs have been learned from, however many of them
 //! the machine makes at a time. So the search does not depend on the machine.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use grudge_lab::Job;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
 
-use super::planner::{Plan, Planner};
+use super::planner::Planner;
 use super::recording::Recording;
-use super::tour::Visit;
+use super::sources::TestId;
 
 /// The most tests that are drawn ahead, and so the most simulations at a time.
 const MAX_AHEAD: usize = 32;
@@ -27,22 +27,21 @@ pub(super) enum Lookahead {
     None,
     /// Few at first, since the first runs teach the most.
     Growing,
-    /// Many at once when all earlier ones have ended. They share one copy of the knowledge.
+    /// Few at first, and then many at once when all earlier ones have ended. They share one copy of the knowledge.
     Batches,
 }
 
-/// What the search knew when it drew a test. Its run is examined by that.
-pub(super) struct Knowledge {
+/// What the search knew when it drew a test. Its run is examined on that basis.
+pub(super) struct Basis {
     pub(super) scale: TimeScale,
     pub(super) cues: Cues,
 }
 
 #[derive(Default)]
 pub(super) struct Queue {
-    waiting: VecDeque<(Job, Arc<Knowledge>)>,
-    /// The points of the tour in each test that has not ended, by its label.
-    open: BTreeMap<usize, Vec<Visit>>,
+    waiting: VecDeque<(Job, Arc<Basis>)>,
     drawn: usize,
+    ended: usize,
     /// The most tests to draw.
     limit: usize,
 }
@@ -54,26 +53,26 @@ impl Queue {
 
     /// Draws the tests that are due at the beginning, or after a run has been learned from.
     pub(super) fn refill(&mut self, planner: &mut Planner) {
-        let ended = self.drawn - self.open.len();
-        let wanted = match planner.space.effort.lookahead {
-            Lookahead::Growing => MAX_AHEAD.min(FIRST_AHEAD + ended / RUNS_PER_FURTHER_TEST),
-            Lookahead::Batches if self.open.is_empty() => MAX_AHEAD,
+        let open = self.drawn - self.ended;
+        let wanted = match planner.known.space.effort.lookahead {
+            Lookahead::Growing => MAX_AHEAD.min(FIRST_AHEAD + self.ended / RUNS_PER_FURTHER_TEST),
+            Lookahead::Batches if open == 0 => self.ended.clamp(FIRST_AHEAD, MAX_AHEAD),
             Lookahead::Batches | Lookahead::None => 0,
         };
-        self.draw(wanted.saturating_sub(self.open.len()), planner);
+        self.draw(wanted.saturating_sub(open), planner);
     }
 
     /// Hands out the next test.
-    pub(super) fn pop(&mut self, planner: &mut Planner) -> Option<(Job, Arc<Knowledge>)> {
-        if planner.space.effort.lookahead == Lookahead::None {
+    pub(super) fn pop(&mut self, planner: &mut Planner) -> Option<(Job, Arc<Basis>)> {
+        if planner.known.space.effort.lookahead == Lookahead::None {
             self.draw(1, planner);
         }
         self.waiting.pop_front()
     }
 
-    /// Notes the end of a test, and returns its points of the tour.
-    pub(super) fn end(&mut self, job: &Job) -> Vec<Visit> {
-        self.open.remove(&job.label).expect("a test ends once")
+    /// Notes the end of a test.
+    pub(super) fn end(&mut self) {
+        self.ended += 1;
     }
 
     fn draw(&mut self, count: usize, planner: &mut Planner) {
@@ -82,15 +81,13 @@ impl Queue {
             return;
         }
 
-        let knowledge = Arc::new(Knowledge { scale: planner.scale(), cues: planner.cues.clone() });
+        let basis = Arc::new(Basis { scale: planner.known.scale(), cues: planner.known.cues.clone() });
         for label in self.drawn..self.drawn + count {
-            let Plan { spec, visits } = planner.next();
-            self.open.insert(label, visits);
-            self.waiting.push_back((
-                Job { label, ..Recording::job(spec, planner.records_functions()) },
-                Arc::clone(&knowledge),
-            ));
+            let Some(spec) = planner.next(TestId(label)) else { return };
+
+            let job = Job { label, ..Recording::job(spec, planner.known.records_functions()) };
+            self.waiting.push_back((job, Arc::clone(&basis)));
+            self.drawn += 1;
         }
-        self.drawn += count;
     }
 }

@@ -6,6 +6,7 @@ use grudge_lab::{Halt, Job, Study, Trial};
 use grudge_reports::CheckRecord;
 use grudge_run::runner::caveats::Warning;
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
@@ -16,7 +17,7 @@ use grudge_workloads::check::FailureClass;
 use super::actions::FailedAction;
 use super::behaviour::Behaviour;
 use super::circumstances::Circumstances;
-use super::occasions::{self, Sample, Sighting};
+use super::occasions::{self, CallOnFile, Sample, Sighting};
 use super::recovery::{self, Recovery};
 use super::snapshots;
 use super::timeline::{self, Happening};
@@ -48,6 +49,7 @@ pub(super) struct Recording {
     pub(super) doubt: Option<String>,
     was_crowded: bool,
     took: Duration,
+    work: Duration,
     circumstances: Circumstances,
     /// The time of the first operation that has succeeded.
     first_success: Option<Duration>,
@@ -70,17 +72,22 @@ pub(super) struct Essence {
     pub(super) leader_changes: u64,
     /// The reason why it did not recover, if its test does not count that.
     pub(super) excused_outage: Option<String>,
+    /// The reason why not all of its faults are proven, if so.
+    pub(super) unproven_faults: Option<String>,
     pub(super) behaviour: Behaviour,
     pub(super) functions: Vec<FunctionRow>,
     pub(super) snapshot_every: Option<u64>,
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
+    pub(super) calls_of_first_start: Vec<CallOnFile>,
     pub(super) recoveries: Vec<Recovery>,
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
     pub(super) acknowledged: u64,
     /// The time of this machine that it has taken.
     pub(super) took: Duration,
+    /// The time that it [costs](Trial::work).
+    pub(super) work: Duration,
     /// The length of its main phase.
     pub(super) length: Duration,
     /// The number of things that have happened at its nodes, for each second of its main phase.
@@ -105,7 +112,7 @@ impl Recording {
     pub(super) fn of(mut trial: Trial) -> Result<Recording, Failure> {
         // A world that halts before its cluster is up leaves no schedule.
         let schedule = if trial.halt().is_some() { Schedule::default() } else { trial.schedule()? };
-        let timeline = timeline::of(trial.take_observations(), &schedule);
+        let timeline = timeline::of(trial.take_observations(), &schedule, trial.spec.nodes);
 
         let history = trial.history()?;
         let symptoms = Symptom::of_trial(&trial);
@@ -130,6 +137,7 @@ impl Recording {
             first_success: recovery::successes(&history.events).next().map(recovery::time_of),
             halt: trial.halt(),
             took: trial.took,
+            work: trial.work(),
             failed_action: FailedAction::of(&trial, &schedule),
             trial: None,
             schedule,
@@ -142,6 +150,11 @@ impl Recording {
         Ok(recording)
     }
 
+    /// Returns true if a node was seen to lead.
+    pub(super) fn has_leader(&self) -> bool {
+        self.timeline.iter().any(Happening::is_election)
+    }
+
     /// Returns the length of its main phase, which its script may have prolonged.
     pub(super) fn length(&self) -> Duration {
         let ends = self.schedule.faults.iter().map(|fault| fault.stop.unwrap_or(fault.start));
@@ -149,9 +162,10 @@ impl Recording {
     }
 
     pub(super) fn into_essence(mut self, scale: TimeScale, cues: &Cues) -> Essence {
-        occasions::drop_calls_of_first_start(&mut self.timeline, self.first_success);
+        let calls_of_first_start = occasions::take_calls_of_first_start(&mut self.timeline, self.first_success);
 
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
+        let faults = self.judgements.iter().find(|record| CheckId::Faults.made(record));
         let snapshot_every = snapshots::interval(&self);
         let samples = occasions::samples(&self.timeline, scale);
         let sightings = occasions::sightings(&self, &samples);
@@ -160,19 +174,21 @@ impl Recording {
         let mut behaviour = self.outcomes;
         behaviour.add_timeline(&self.timeline, self.spec.nodes, cues);
         for FunctionRow { time, program, name } in &self.functions {
-            if let Some(time) = time {
-                behaviour.sites.add((program, name), Duration::from_nanos(*time));
+            if time.is_some() {
+                behaviour.sites.add((program, name));
             }
         }
 
         Essence {
             excused_outage: outage.and_then(|record| record.verdict.reason()).map(str::to_owned),
+            unproven_faults: faults.and_then(|record| record.verdict.reason()).map(str::to_owned),
             doubt: self.doubt,
             was_crowded: self.was_crowded,
             warnings: Warning::all(&self.judgements),
             leader_changes: self.leader_changes,
             behaviour,
             sightings,
+            calls_of_first_start,
             samples,
             snapshot_every,
             functions: self.functions,
@@ -180,6 +196,7 @@ impl Recording {
             failed_action: self.failed_action,
             halt: self.halt,
             took: self.took,
+            work: self.work,
             acknowledged: self.acknowledged,
             pace: self.timeline.len() as f64 / length.as_secs_f64().max(1.0),
             length,

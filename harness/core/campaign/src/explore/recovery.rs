@@ -18,7 +18,7 @@ pub(super) struct Recovery {
     /// The time from its beginning until a node became leader, if it was still in force then.
     election: Option<Duration>,
     /// The time at which it began to be undone: a node was started again, or its links were restored.
-    pub(super) began: Option<Duration>,
+    began: Option<Duration>,
     /// The time at which that was done, and a node that was started accepted clients.
     accepted: Option<Duration>,
     /// The time of the first operation after that which succeeded at a node that the fault had hit.
@@ -58,6 +58,10 @@ impl Recovery {
         let elected = during.find(|it| it.is_election());
         let election = elected.map(|elected| elected.at - Duration::from_secs_f64(fault.start));
         Recovery { fault: fault.drawn.clone(), election, began, accepted, served }
+    }
+
+    pub(super) fn has_election(&self) -> bool {
+        self.election.is_some()
     }
 
     /// Returns the times that it shows. Only the fault by which the system's elections are measured shows one.

@@ -1,5 +1,6 @@
 //! `explore.json`: the result of a search.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -12,11 +13,13 @@ use serde::Serialize;
 
 use super::coverage::{Coverage, Outlook};
 use super::defects::Defect;
+use super::failover::MissedElection;
 use super::front_ends::FrontEnds;
-use super::measure::MissedElection;
 use super::measurements::Measurements;
 use super::real_try::RealTry;
-use super::tour::{CrashPointReport, MessageReport};
+use super::scheduler::SourceTally;
+use super::sources::checklist::{CrashPointReport, MessageReport, PointReport};
+use super::sources::outages::OutageMatrix;
 use super::{Mechanism, StoredSearch};
 use crate::suite::shard::Shard;
 
@@ -39,7 +42,7 @@ pub struct SearchReport {
     pub(super) seed: u64,
     /// The time of the search, without shrinking.
     pub(super) seconds: f64,
-    /// The part of that in which it has measured the system.
+    /// The part of that for the run without faults.
     pub(super) measuring_seconds: f64,
     /// The most runs at a time.
     pub(super) side_by_side: usize,
@@ -50,8 +53,13 @@ pub struct SearchReport {
     pub(super) missed_election: Option<MissedElection>,
     pub(super) defects: Vec<Defect>,
     pub(super) coverage: Coverage,
+    pub(super) sources: BTreeMap<String, SourceTally>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) outages: Option<OutageMatrix>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) crash_points: Option<CrashPointReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) first_starts: Option<PointReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) message_faults: Option<MessageReport>,
     pub(super) outlook: Outlook,
@@ -82,7 +90,7 @@ impl SearchReport {
         } else if self.lacks_failover() {
             Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
         } else if drawn == 0 {
-            Some("the budget was too short for any run beyond the measurements")
+            Some("the budget was too short for any run with a fault")
         } else if self.coverage.runs_with_faults <= drawn / 2 {
             Some("most runs could not be checked, or had no fault")
         } else {
@@ -90,9 +98,7 @@ impl SearchReport {
         }
     }
 
-    /// Returns true if a cluster that should elect leaders has not when it was measured. Failovers of later runs make
-    /// up for that only if the measurement may have been too short: otherwise the cluster is not whole when a run
-    /// begins, and the search knows no election time to fit its faults to.
+    /// Returns true if a cluster that should elect leaders [has not](super::failover).
     fn lacks_failover(&self) -> bool {
         let Some(missed) = self.missed_election.filter(|missed| missed.is_expected) else { return false };
 

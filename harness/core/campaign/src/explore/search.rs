@@ -22,11 +22,12 @@ use super::circumstances::Circumstances;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
 use super::fallback::{self, Halts, Obstacle};
-use super::measure::{MeasuringRun, MissedElection, Survey};
 use super::planner::Planner;
-use super::queue::{Knowledge, Queue};
+use super::queue::{Basis, Queue};
 use super::real_try::RealTry;
 use super::recording::{Essence, Recording};
+use super::scheduler::Bill;
+use super::sources::{SourceName, TestId};
 use super::{Exploration, Progress};
 
 /// The search ends when so many more tests have failed to start than have been run. A few that fail at its
@@ -55,7 +56,7 @@ pub(super) struct Search<'a> {
     corpus_file: Option<PathBuf>,
     saved: Instant,
     began: Instant,
-    /// The [patience](grudge_lab::Study::patience) with each run. A system that was slow to measure gets more.
+    /// The [patience](grudge_lab::Study::patience) with each run. A system whose control was slow gets more.
     patience: Duration,
     pub(super) budget: Budget,
     /// The time for the search once it has found something. The rest is for shrinking.
@@ -64,7 +65,7 @@ pub(super) struct Search<'a> {
     failed_starts: BTreeMap<usize, u32>,
     queue: Queue,
     /// What was known when the test that has last begun was drawn.
-    knowledge: Option<Arc<Knowledge>>,
+    basis: Option<Arc<Basis>>,
     /// They are noted only if there is another world to fall back on.
     halts: Halts,
     /// The tests whose failure was put down to other runs on the machine.
@@ -74,7 +75,6 @@ pub(super) struct Search<'a> {
 impl<'a> Search<'a> {
     pub(super) fn new(
         settings: &'a Exploration<'a>,
-        announcer: Announcer,
         planner: Planner,
         store: &'a Path,
         corpus_file: Option<PathBuf>,
@@ -83,7 +83,7 @@ impl<'a> Search<'a> {
         let with_discoveries = settings.budget.saturating_sub(settings.time_for_shrinking());
         Search {
             settings,
-            announcer,
+            announcer: Announcer::new(),
             planner,
             coverage: Coverage::default(),
             discoveries: Vec::new(),
@@ -96,7 +96,7 @@ impl<'a> Search<'a> {
             budget: Budget::of(settings.budget_after(began.elapsed())),
             failed_starts: BTreeMap::new(),
             queue: Queue::default(),
-            knowledge: None,
+            basis: None,
             halts: Halts::default(),
             crowded: Vec::new(),
         }
@@ -110,33 +110,11 @@ impl<'a> Search<'a> {
         lab.run(self, budget)
     }
 
-    /// Learns from the runs of a survey.
-    pub(super) fn learn_from_survey(&mut self, runs: Vec<MeasuringRun>) -> Result<(), Failure> {
-        for MeasuringRun { recording, ended } in runs {
-            let essence = recording.into_essence(self.planner.scale(), &self.planner.cues);
-            self.coverage.measuring_runs += 1;
-            self.learn(essence, ended)?;
-        }
-        Ok(())
-    }
-
-    /// Measures the election that the survey has left out, unless the runs have shown that the system still elects
-    /// leaders. Returns it if it does not come.
-    pub(super) fn confirm_failover(&mut self, lab: &mut Lab) -> Result<Option<MissedElection>, Failure> {
-        if self.planner.log.elections() > 1 || !self.discoveries.is_empty() {
-            return Ok(None);
-        }
-
-        let mut survey = Survey::new(&self.planner.space, self.store, self.settings);
-        std::mem::swap(&mut survey.announcer, &mut self.announcer);
-        survey.take_election(lab)?;
-
-        let missed = survey.missed_election();
-        let Survey { log, runs, announcer, .. } = survey;
-        self.announcer = announcer;
-        self.planner.log.replace_elections(log);
-        self.learn_from_survey(runs)?;
-        Ok(missed)
+    /// Learns from the run without faults.
+    pub(super) fn take_control(&mut self, recording: Recording) -> Result<(), Failure> {
+        self.coverage.measuring_runs += 1;
+        let essence = recording.into_essence(self.planner.known.scale(), &self.planner.known.cues);
+        self.learn(essence, None).map(drop)
     }
 
     /// Gives real processes the tests that the simulation could not judge, unless the search has found a defect.
@@ -170,24 +148,23 @@ impl<'a> Search<'a> {
 
     /// Counts a run that did not come from the queue, and learns from it.
     pub(super) fn take_recording(&mut self, recording: Recording) -> Result<(), Failure> {
-        self.take(recording.into_essence(self.planner.scale(), &self.planner.cues))
+        self.take(recording.into_essence(self.planner.known.scale(), &self.planner.known.cues), None).map(drop)
     }
 
-    /// Counts a run that is no measurement, and learns from it.
-    fn take(&mut self, essence: Essence) -> Result<(), Failure> {
+    /// Counts a run that should have faults, and learns from it.
+    fn take(&mut self, essence: Essence, source: Option<SourceName>) -> Result<Bill, Failure> {
         let has_fault = essence.schedule.faults.iter().any(|fault| fault.done.is_some());
         self.coverage.runs_with_faults += u64::from(has_fault && essence.doubt.is_none());
 
         if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
             self.note_halt(halt, &essence.spec);
         }
-        self.planner.correct_times(&essence.recoveries);
-        self.learn(essence, Instant::now())
+        self.learn(essence, source)
     }
 
     /// Leaves preemptions out once a test with them has halted. A thread may spin for ever while another is preempted.
     fn stop_preempting_after(&mut self, halted: &TestSpec) {
-        let space = &mut self.planner.space;
+        let space = &mut self.planner.known.space;
         if fallback::has_preemptions(halted) && !space.is_named(FaultKind::Preempt) && space.kinds().len() > 1 {
             space.remove_faults(&[FaultKind::Preempt], "the simulation could not finish a run with it");
         }
@@ -203,24 +180,32 @@ impl<'a> Search<'a> {
     }
 
     /// Learns from a run, and keeps it if it is the first with a symptom.
-    fn learn(&mut self, mut essence: Essence, ended: Instant) -> Result<(), Failure> {
-        self.planner.learn(&mut essence);
+    fn learn(&mut self, mut essence: Essence, source: Option<SourceName>) -> Result<Bill, Failure> {
+        let ended = self.began.elapsed();
+        let mut bill = Bill {
+            has_news: self.planner.learn(&mut essence),
+            cost: essence.work,
+            took: essence.took,
+            has_failed: !essence.symptoms.is_empty(),
+            has_finding: false,
+        };
+
         if essence.was_crowded && self.crowded.len() < MAX_CROWDED {
             self.crowded.push(essence.spec.clone());
         }
 
         // The user need not hear of an option that the search has chosen.
-        if self.planner.space.base().value_size.is_none() {
+        if self.planner.known.space.base().value_size.is_none() {
             essence.warnings.retain(|warning| !client_programs::is_about_ignored("value-size", warning));
         }
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.
-        let is_new = essence.symptoms.is_empty() && self.planner.corpus.absorb(&essence);
+        let is_new = essence.symptoms.is_empty() && self.planner.known.corpus.absorb(&essence);
         self.announcer.announce(&essence.symptoms, &essence.warnings, &essence.spec, self.settings.on_progress);
         self.coverage.add(&essence, is_new);
         self.keep_if_new_doubt(&mut essence);
 
-        if !self.planner.space.effort.tells_circumstances_apart {
+        if !self.planner.known.space.effort.tells_circumstances_apart {
             essence.circumstances = Circumstances::default();
         }
 
@@ -233,9 +218,10 @@ impl<'a> Search<'a> {
             let run = failed.keep(self.store)?;
             (self.settings.on_progress)(Progress::Kept { run: &store::relative(run.folder.path()) });
 
-            self.planner.corpus.add_failure(&essence.spec);
+            self.planner.known.corpus.add_failure(&essence.spec);
             self.save_corpus()?;
-            self.discoveries.push(Discovery::new(new, essence, run, self.coverage.runs, ended - self.began));
+            self.discoveries.push(Discovery { source, ..Discovery::new(new, essence, run, self.coverage.runs, ended) });
+            bill.has_finding = true;
         } else if let Some(symptom) = essence.symptoms.first()
             && let Some(discovery) =
                 self.discoveries.iter_mut().find(|known| known.explains(symptom, &essence.circumstances))
@@ -249,10 +235,10 @@ impl<'a> Search<'a> {
 
         (self.settings.on_progress)(Progress::Searching {
             runs: self.coverage.runs,
-            sites: self.planner.feedback.latest_point().sites,
+            sites: self.planner.known.sites.latest_point().sites,
             findings: self.discoveries.len(),
         });
-        Ok(())
+        Ok(bill)
     }
 
     /// Keeps the first run that has proven nothing for its reason, so that the user can see why.
@@ -271,7 +257,7 @@ impl<'a> Search<'a> {
         self.planner.update_corpus();
 
         match &self.corpus_file {
-            Some(file) => self.planner.corpus.save(file),
+            Some(file) => self.planner.known.corpus.save(file),
             None => Ok(()),
         }
     }
@@ -284,7 +270,7 @@ impl<'a> Search<'a> {
         let failed = self.failed_starts.entry(spec.nodes).or_default();
         *failed += u32::from(matches!(failure, Failure::Harness(_)));
 
-        let space = &mut self.planner.space;
+        let space = &mut self.planner.known.space;
         let is_hopeless = *failed >= MAX_FAILED_STARTS && !self.coverage.nodes.contains_key(&spec.nodes);
         if is_hopeless && spec.nodes != space.base().nodes && space.nodes.iter().any(|(nodes, _)| *nodes == spec.nodes)
         {
@@ -303,9 +289,9 @@ impl<'a> Campaign for Search<'a> {
     type Essence = Essence;
 
     fn next(&mut self) -> Option<Job> {
-        let (mut job, knowledge) = self.queue.pop(&mut self.planner)?;
+        let (mut job, basis) = self.queue.pop(&mut self.planner)?;
         job.study.patience = Some(self.patience);
-        self.knowledge = Some(knowledge);
+        self.basis = Some(basis);
 
         if self.settings.has_fallback {
             self.halts.note_begin(&job, Instant::now());
@@ -314,27 +300,34 @@ impl<'a> Campaign for Search<'a> {
     }
 
     fn examiner(&self) -> impl FnOnce(Trial) -> Result<Essence, Failure> + Send + use<'a> {
-        let knowledge = self.knowledge.clone().expect("a test has begun");
-        move |run| Ok(Recording::of(run)?.into_essence(knowledge.scale, &knowledge.cues))
+        let basis = self.basis.clone().expect("a test has begun");
+        move |run| Ok(Recording::of(run)?.into_essence(basis.scale, &basis.cues))
     }
 
     fn absorb(&mut self, job: Job, outcome: Result<Essence, Failure>) -> Result<(), Failure> {
         let checked = outcome.as_ref().ok().filter(|essence| essence.doubt.is_none());
         self.halts.note_end(&job, checked.map_or(Duration::ZERO, |essence| essence.took));
 
-        for visit in self.queue.end(&job) {
-            self.planner.tour.conclude(visit, checked.map(|essence| &essence.schedule));
-        }
+        let id = TestId(job.label);
+        self.queue.end();
+        self.planner.conclude(id, outcome.as_ref().ok());
 
-        match outcome {
-            Ok(essence) => self.take(essence)?,
-            Err(failure) => self.fail(&job.spec, failure)?,
-        }
+        let bill = match outcome {
+            Ok(essence) => self.take(essence, self.planner.source_of(id))?,
+            Err(failure) => self.fail(&job.spec, failure).map(|()| Bill::default())?,
+        };
+        self.planner.settle(id, &bill);
 
         if !self.is_over() && self.budget.fits(Duration::ZERO) {
             self.queue.refill(&mut self.planner);
         }
         Ok(())
+    }
+
+    /// Keeps a violation although the time is up. Any other run that was cut short says nothing.
+    fn absorb_late(&mut self, job: Job, essence: Essence) -> Result<(), Failure> {
+        let has_enough = self.settings.until_failure && !self.discoveries.is_empty();
+        if essence.symptoms.is_empty() || has_enough { Ok(()) } else { self.absorb(job, Ok(essence)) }
     }
 
     fn is_over(&self) -> bool {

@@ -12,17 +12,17 @@ use grudge_testbed::cluster::Observation;
 use grudge_testbed::cluster::maelstrom::MessageEffect;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::targets::KnownRoles;
-use grudge_testbed::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets};
+use grudge_testbed::fault::{Fault, FaultKind, KillFault, PartitionFault, PartitionShape, Targets, WipeFault};
 use grudge_testbed::nemesis::episodes::cues::Cues;
 use grudge_testbed::nemesis::episodes::{ErrorForm, Palette, Tempo, TimeScale, log_uniform};
-use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step};
+use grudge_testbed::nemesis::{FaultSelector, FaultSet, Step, Trigger};
 use grudge_testbed::spec::{Overrides, TestSpec};
 use grudge_testbed::system::{LeaderDiscovery, MEMBER_ACTION, ParameterValue, Promise, System};
 use grudge_workloads::registry;
 use grudge_workloads::workload::{Demand, WorkloadInfo};
 use jiff::SignedDuration;
+use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +48,10 @@ const NODES: [(usize, u32); 3] = [(3, 16), (4, 1), (5, 3)];
 const RATE_WITHOUT_LIMIT: f64 = 200.0;
 /// A system whose elections take longer may get lower rates, so that a fault costs as many operations.
 const BRISK_ELECTION: Duration = Duration::from_millis(400);
+
+/// The operations a second of a light load, and its fewest workers.
+const LIGHT_RATE: f64 = 10.0;
+const LIGHT_WORKERS: usize = 2;
 
 /// The workers of each node. With more than one, a node has work while one of them waits for a timeout.
 const WORKERS_PER_NODE: RangeInclusive<u64> = 2..=7;
@@ -131,12 +135,14 @@ pub(super) struct SearchSpace {
     pub(super) system: System,
     pub(super) world: World,
     pub(super) effort: Effort,
-    /// Set if every run records its calls on files, whatever the user has asked for.
-    pub(super) always_records_files: bool,
     pub(super) workloads: Vec<String>,
     pub(super) faults: Vec<FaultSelector>,
     /// Set if partitions were asked for, and can also cut off the clients. A single node has no others.
     may_cut_clients: bool,
+    /// Set if the nodes cannot be asked for their leader, but their messages have shown one.
+    pub(super) has_leader_by_traffic: bool,
+    /// What may happen to the messages of any type, if the world sees single messages.
+    message_effects: Option<Vec<MessageEffect>>,
     /// False if tests with spare workers get no more than other tests may have.
     admits_many_workers: bool,
     pub(super) nodes: Vec<(usize, u32)>,
@@ -164,8 +170,7 @@ impl SearchSpace {
         request.base.overtime.get_or_insert_default();
 
         // Recording may change a run, and a test of the corpus has to give the same run again where it can.
-        let always_records_files = world.repeats_exactly() && world.can_record_files();
-        request.base.record_files |= always_records_files;
+        request.base.record_files |= world.repeats_exactly() && world.can_record_files();
 
         let effort = Effort::new(world.cost(), world.repeats_exactly());
         let requested_rate = request.base.rate;
@@ -184,15 +189,17 @@ impl SearchSpace {
             system,
             world,
             effort,
-            always_records_files,
             workloads: Vec::new(),
             faults: Vec::new(),
             may_cut_clients: false,
+            has_leader_by_traffic: false,
+            message_effects: None,
             left_out: Vec::new(),
         };
 
         space.choose_workloads()?;
         space.choose_faults()?;
+        space.message_effects = space.find_message_effects();
 
         // An option that no run could have is refused now, and not by each run.
         world.workload(&space.with_overrides(space.plain_test()))?;
@@ -326,17 +333,16 @@ impl SearchSpace {
         self.may_cut_clients &= !kinds.contains(&FaultKind::Partition);
     }
 
-    /// Leaves an action out, unless the user has named actions or it is the only fault. Returns true if it did.
-    pub(super) fn remove_action(&mut self, name: &str, why: &str) -> bool {
+    /// Leaves an action out, unless the user has named actions or it is the only fault.
+    pub(super) fn remove_action(&mut self, name: &str, why: &str) {
         let is_meant =
             |selector: &FaultSelector| matches!(selector, FaultSelector::On(Fault::Action(it)) if it.name == name);
         if self.is_named(FaultKind::Action) || self.faults.iter().all(is_meant) || !self.faults.iter().any(is_meant) {
-            return false;
+            return;
         }
 
         self.faults.retain(|selector| !is_meant(selector));
         self.leave_out(vec![format!("the action `{name}`")], why);
-        true
     }
 
     pub(super) fn leave_out(&mut self, what: Vec<String>, why: &str) {
@@ -361,6 +367,13 @@ impl SearchSpace {
 
     /// Returns true if this search could have drawn the fault.
     fn allows(&self, fault: &Fault) -> bool {
+        // The clients of some systems cannot be cut off.
+        if *fault == PartitionFault(PartitionShape::AllFromClients).into()
+            && !self.faults.contains(&FaultSelector::On(fault.clone()))
+        {
+            return false;
+        }
+
         self.faults.iter().any(|selector| match selector {
             FaultSelector::On(named) => named.kind() == fault.kind() && named.selection() == fault.selection(),
             _ => selector.kind() == fault.kind(),
@@ -375,6 +388,11 @@ impl SearchSpace {
         FaultKind::CRASHES.into_iter().filter(|kind| self.faults.contains(&FaultSelector::Any(*kind))).collect()
     }
 
+    /// Returns true if its tests can crash a node at its first start. An `init` would run then, too, and is no server.
+    pub(super) fn has_first_starts(&self) -> bool {
+        self.system.can_start_anew() && self.system.init.is_empty() && !self.crashes_at_calls().is_empty()
+    }
+
     /// Returns the ways in which a call on files may fail.
     pub(super) fn errors_at_calls(&self) -> Vec<ErrorForm> {
         if !self.faults.contains(&FaultSelector::Any(FaultKind::Disk)) {
@@ -386,10 +404,22 @@ impl SearchSpace {
     }
 
     /// Returns what may happen to the messages of any type.
-    pub(super) fn message_effects(&self) -> Vec<MessageEffect> {
-        // In a world that sees each message, the faults of packets do all of this to them, only not by their type.
-        let has_all = self.faults.contains(&FaultSelector::Any(FaultKind::Packets))
-            && self.world.can_observe(Observation::Sent(String::new()));
+    pub(super) fn message_effects(&self) -> &[MessageEffect] {
+        self.message_effects.as_deref().unwrap_or_default()
+    }
+
+    /// Returns true if single messages are seen, and so can take time.
+    pub(super) fn sees_messages(&self) -> bool {
+        self.message_effects.is_some()
+    }
+
+    fn find_message_effects(&self) -> Option<Vec<MessageEffect>> {
+        if !self.world.can_observe(Observation::Sent(String::new()), &self.base().system) {
+            return None;
+        }
+
+        // The faults of packets do all of this to messages, only not by their type.
+        let has_all = self.faults.contains(&FaultSelector::Any(FaultKind::Packets));
 
         let is_meant = |effect: MessageEffect, selector: &FaultSelector| match selector {
             // Maelstrom makes no duplicates, so a program need not expect them.
@@ -400,12 +430,32 @@ impl SearchSpace {
             _ => false,
         };
         let effects = MessageEffect::value_variants().iter().copied();
-        effects.filter(|effect| has_all || self.faults.iter().any(|selector| is_meant(*effect, selector))).collect()
+        Some(
+            effects
+                .filter(|effect| has_all || self.faults.iter().any(|selector| is_meant(*effect, selector)))
+                .collect(),
+        )
     }
 
     /// Returns true if this search could have drawn all faults of a script.
     pub(super) fn allows_script(&self, script: &[Step]) -> bool {
-        script.iter().all(|step| self.allows(&step.fault) || self.implies(&step.fault))
+        let is_first_start = |step: &Step| {
+            step.when == Trigger::At(Duration::ZERO)
+                && step.fault == WipeFault(Targets::All).into()
+                && self.has_first_starts()
+        };
+        let first = usize::from(script.first().is_some_and(is_first_start));
+        script[first..].iter().all(|step| self.may_inject(&step.fault))
+    }
+
+    /// Returns true if this search may inject all faults of a test, and its world and its system support them.
+    pub(super) fn can_run(&self, spec: &TestSpec) -> bool {
+        self.allows_script(&spec.script) && self.world.workload(spec).is_ok()
+    }
+
+    /// Returns true if this search may inject a fault.
+    pub(super) fn may_inject(&self, fault: &Fault) -> bool {
+        self.allows(fault) || self.implies(fault)
     }
 
     /// Returns true for a fault that comes with those of the search, although none of them is of its kind.
@@ -413,22 +463,13 @@ impl SearchSpace {
         match fault {
             Fault::Partition(_) => self.may_cut_clients && !fault.needs_two_nodes(),
             Fault::Stall(_) => !self.crashes_at_calls().is_empty(),
-            Fault::Messages(fault) => self.message_effects().contains(&fault.effect),
+            Fault::Messages(fault) => {
+                let is_latency =
+                    fault.effect == MessageEffect::Delay && fault.share.is_none() && !fault.distribution.is_constant();
+                self.message_effects().contains(&fault.effect) || is_latency && self.sees_messages()
+            }
             _ => false,
         }
-    }
-
-    /// Returns a fault of the search that ends the process of a node, if it has one.
-    pub(super) fn crash(&self) -> Option<Fault> {
-        let targets = if self.has_leader() { Targets::Leader } else { Targets::One };
-
-        let mut rng = ChaCha8Rng::seed_from_u64(self.base().seed);
-        let usual = FaultKind::CRASHES.into_iter().filter_map(|kind| kind.on(&targets.to_string(), &mut rng).ok());
-        let named = self.faults.iter().filter_map(|selector| match selector {
-            FaultSelector::On(fault) if fault.kind().is_crash() => Some(fault.clone()),
-            _ => None,
-        });
-        usual.chain(named).find(|fault| self.allows(fault))
     }
 
     /// Returns a fault of the search that makes the other nodes replace their leader, if it has one.
@@ -445,6 +486,7 @@ impl SearchSpace {
         Palette {
             faults: &self.faults,
             may_cut_clients: self.may_cut_clients,
+            message_effects: self.message_effects.as_deref(),
             nodes: spec.nodes,
             roles,
             backend: self.world.backend(),
@@ -473,7 +515,16 @@ impl SearchSpace {
     }
 
     pub(super) fn has_leader(&self) -> bool {
+        self.has_leader_by_traffic || self.can_ask_for_leader()
+    }
+
+    pub(super) fn can_ask_for_leader(&self) -> bool {
         self.system.clients().leaders() == LeaderDiscovery::Known
+    }
+
+    /// Returns true if the nodes are different services, and no replicas of one.
+    pub(super) fn is_application(&self) -> bool {
+        self.system.roles.fixed_size().is_some() && !self.has_leader()
     }
 
     fn has_followers(&self) -> bool {
@@ -515,22 +566,52 @@ impl SearchSpace {
         self.workloads.iter().filter(|name| BASIC_WORKLOADS.contains(&name.as_str())).cloned().collect()
     }
 
-    /// Draws the settings of a test with this workload.
-    pub(super) fn draw_settings(&self, workload: String, scale: TimeScale, rng: &mut ChaCha8Rng) -> TestSpec {
-        let mut spec = TestSpec { workload, ..self.base().clone() };
+    /// Returns a plain test of a cluster of this size, with as many workers for each node as the usual one has.
+    pub(super) fn plain_test_of(&self, nodes: usize) -> TestSpec {
+        let plain = self.plain_test();
+        let concurrency = (plain.concurrency * nodes).div_ceil(plain.nodes);
+        self.with_overrides(TestSpec { nodes, concurrency, ..plain })
+    }
+
+    /// Returns a plain test of the smallest cluster, with just enough load to show whether each node serves.
+    pub(super) fn light_test(&self) -> TestSpec {
+        let plain = self.plain_test_of(self.fewest_nodes());
+        if self.is_fixed() {
+            return plain;
+        }
+
+        let concurrency = self.served_nodes(&plain).max(LIGHT_WORKERS);
+        let rate = plain.rate.map_or(LIGHT_RATE, |rate| rate.min(LIGHT_RATE));
+        let light = self.with_overrides(TestSpec { concurrency, rate: Some(rate), ..plain.clone() });
+        self.if_supported(light).unwrap_or(plain)
+    }
+
+    /// Returns the number of the nodes of a test that have workers. Most nodes of an application serve no clients.
+    fn served_nodes(&self, spec: &TestSpec) -> usize {
+        self.system.roles.fixed_size().and_then(|_| spec.options().nodes).unwrap_or(spec.nodes)
+    }
+
+    /// Draws the size of the cluster for a test with this workload.
+    pub(super) fn draw_nodes(&self, workload: &str, rng: &mut ChaCha8Rng) -> usize {
+        // A cluster whose voters change has no usual size.
+        let weight = |&(_, usual): &(usize, u32)| if workload == "reconfig" { 1 } else { usual };
+        self.nodes.choose_weighted(rng, weight).map_or(self.base().nodes, |(nodes, _)| *nodes)
+    }
+
+    /// Draws the settings of a test with this workload and so many nodes.
+    pub(super) fn draw_settings(
+        &self,
+        workload: String,
+        nodes: usize,
+        scale: TimeScale,
+        rng: &mut ChaCha8Rng,
+    ) -> TestSpec {
+        let mut spec = TestSpec { workload, nodes, ..self.base().clone() };
         if self.request.is_fixed {
             return spec;
         }
 
-        // A cluster whose voters change has no usual size.
-        let changes_voters = spec.workload == "reconfig";
-        let weight = |&(_, usual): &(usize, u32)| if changes_voters { 1 } else { usual };
-
-        spec.nodes = self.nodes.choose_weighted(rng, weight).map_or(spec.nodes, |(nodes, _)| *nodes);
-
-        // Most nodes of an application serve no clients.
-        let served = self.system.roles.fixed_size().and_then(|_| spec.options().nodes).unwrap_or(spec.nodes);
-        spec.concurrency = (served * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
+        spec.concurrency = (self.served_nodes(&spec) * draw(WORKERS_PER_NODE, 1, rng) as usize).max(MIN_WORKERS);
         spec.rate = Some(self.draw_rate(&spec.workload, scale, rng));
 
         spec.keys = match KEYS[rng.random_range(0..KEYS.len() as u32) as usize] {
@@ -555,7 +636,20 @@ impl SearchSpace {
             spec.lull = Some(milliseconds(draw(BURST_ELECTIONS, election, rng)));
         }
 
-        // Each parameter keeps its default in half of the tests.
+        self.draw_parameters(&mut spec, rng);
+
+        let bytes = draw(LARGE_VALUE_BYTES, 1, rng) as usize;
+        if LARGE_VALUES.draw(rng) {
+            spec = self.with_values_of(bytes, spec);
+        }
+        if RESUMING_CLIENTS.draw(rng) && !self.system.clients().has_program() {
+            spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
+        }
+        self.with_overrides(spec)
+    }
+
+    /// Draws the parameters of the system for a test. Each keeps its default in half of the tests.
+    pub(super) fn draw_parameters(&self, spec: &mut TestSpec, rng: &mut ChaCha8Rng) {
         for (name, values) in &self.parameters {
             if let Some(value) = values.choose(rng)
                 && rng.random()
@@ -563,15 +657,6 @@ impl SearchSpace {
                 spec.parameters.insert(name.clone(), value.clone());
             }
         }
-
-        let value_size = Some(draw(LARGE_VALUE_BYTES, 1, rng) as usize);
-        if LARGE_VALUES.draw(rng) && spec.workload_info().is_some() {
-            spec = self.if_supported(TestSpec { value_size, ..spec.clone() }).unwrap_or(spec);
-        }
-        if RESUMING_CLIENTS.draw(rng) && !self.system.clients().has_program() {
-            spec = self.if_supported(TestSpec { resume: true, ..spec.clone() }).unwrap_or(spec);
-        }
-        self.with_overrides(spec)
     }
 
     /// Returns true if spare workers may show more.
@@ -593,17 +678,16 @@ impl SearchSpace {
         TestSpec { concurrency, rate: Some(rate), keys: Some(1), ..spec }
     }
 
-    /// Gives later tests fewer spare workers if this one has had many. Returns true if it did.
-    pub(super) fn give_up_many_workers(&mut self, spec: &TestSpec) -> bool {
+    /// Gives later tests fewer spare workers if this one has had many.
+    pub(super) fn give_up_many_workers(&mut self, spec: &TestSpec) {
         let is_drawn = spec.concurrency == WORKERS_WITH_SPARE_ONES && !self.request.overrides.has_concurrency();
         if !self.admits_many_workers || !is_drawn || !self.can_use_spare_workers(spec) {
-            return false;
+            return;
         }
 
         self.admits_many_workers = false;
         let why = "no fault could be injected with them; the nodes may admit only a few connections";
         self.leave_out(vec![format!("{WORKERS_WITH_SPARE_ONES} workers")], why);
-        true
     }
 
     fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {
@@ -618,8 +702,20 @@ impl SearchSpace {
 
     /// Gives a test a workload in which no later write hides that one was lost, if the search has such a workload.
     pub(super) fn showing_each_loss(&self, spec: TestSpec) -> TestSpec {
-        let set = self.workloads.iter().find(|name| *name == GROWING_WORKLOAD);
-        set.and_then(|name| self.if_supported(TestSpec { workload: name.clone(), ..spec.clone() })).unwrap_or(spec)
+        self.preferring(GROWING_WORKLOAD, spec)
+    }
+
+    /// Gives a test this workload, if the search has it.
+    pub(super) fn preferring(&self, workload: &str, spec: TestSpec) -> TestSpec {
+        let name = self.workloads.iter().find(|name| *name == workload);
+        name.and_then(|name| self.if_supported(TestSpec { workload: name.clone(), ..spec.clone() })).unwrap_or(spec)
+    }
+
+    /// Gives a test values of this size, if its workload can have them.
+    pub(super) fn with_values_of(&self, bytes: usize, spec: TestSpec) -> TestSpec {
+        let larger =
+            spec.workload_info().and_then(|_| self.if_supported(TestSpec { value_size: Some(bytes), ..spec.clone() }));
+        larger.unwrap_or(spec)
     }
 
     fn if_supported(&self, spec: TestSpec) -> Option<TestSpec> {

@@ -14,7 +14,8 @@ use grudge_testbed::store::SEARCH_RESULTS;
 use super::coverage::Outlook;
 use super::defects::{Defect, Sign};
 use super::functions::NEVER_ENTERED;
-use super::tour::{CrashPointReport, MessageReport, PointReport};
+use super::scheduler::SourceTally;
+use super::sources::checklist::{CrashPointReport, MessageReport, PointReport};
 use super::{LeftOut, SearchReport};
 use crate::shrink::Reliability;
 
@@ -40,7 +41,13 @@ impl SearchReport {
             lines.extend(self.defect(index + 1, defect));
         }
 
+        if let Some(matrix) = self.outages.as_ref().filter(|matrix| !matrix.is_untried()) {
+            lines.extend([String::new(), format!("outages: {}", matrix.headline())]);
+            lines.extend(matrix.lines().into_iter().chain(matrix.details()).map(|line| format!("  {line}")));
+        }
+
         lines.extend([String::new(), self.measured()]);
+        lines.extend(self.sources.iter().map(|(name, tally)| format!("source {name}: {}", tally.sentence())));
         lines.extend(self.covered());
         lines.extend(self.front_ends.iter().map(ToString::to_string));
 
@@ -64,10 +71,9 @@ impl SearchReport {
         let runs = counted(self.coverage.drawn_runs(), "run");
         let shard = self.shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
         format!(
-            "{} {place}: {runs} in {:.0} s after {} in {:.0} s, up to {} at a time, seed {}{shard}",
+            "{} {place}: {runs} in {:.0} s after one without faults in {:.0} s, up to {} at a time, seed {}{shard}",
             self.system,
             self.seconds - self.measuring_seconds,
-            counted(self.coverage.measuring_runs, "measuring run"),
             self.measuring_seconds,
             self.side_by_side,
             self.seed
@@ -120,6 +126,9 @@ impl SearchReport {
         if let Some(CrashPointReport { calls, points }) = &self.crash_points {
             lines.extend(points.lines("crash points", &format!("at {} on files", counted(*calls, "call"))));
         }
+        if let Some(points) = &self.first_starts {
+            lines.extend(points.lines("crash points of the first start", "each in a run of its own"));
+        }
         if let Some(MessageReport { types, points }) = &self.message_faults {
             lines.extend(points.lines("faults of messages", &format!("of {}", counted(*types, "type"))));
         }
@@ -170,11 +179,12 @@ impl SearchReport {
     fn defect(&self, number: usize, Defect { signs, small, real_tries, has_real_counterpart }: &Defect) -> Vec<String> {
         let first = &signs[0];
         let runs: u64 = signs.iter().map(|sign| sign.runs).sum();
+        let source = first.source.as_ref().map(|source| format!(" (of the source {source})")).unwrap_or_default();
         let mut lines = vec![
             format!("defect {number}: {}", first.symptoms[0]),
             format!("  {}", first.symptoms[0].reason),
             format!(
-                "  in {}, first in run {} (measuring runs included) after {:.0} s: {}",
+                "  in {}, first in run {}{source} after {:.0} s: {}",
                 counted(runs, "run"),
                 first.first_run,
                 first.seconds,
@@ -287,6 +297,17 @@ impl PointReport {
         lines.extend((!earlier.is_empty()).then(|| format!("  {} had their turn in earlier searches", earlier.len())));
         lines.extend(left.first().map(|first| format!("  {} left for other searches, such as: {first}", left.len())));
         lines
+    }
+}
+
+impl SourceTally {
+    fn sentence(&self) -> String {
+        let SourceTally { runs, seconds, runs_with_news, findings } = *self;
+        format!(
+            "{} in {seconds:.0} s, {runs_with_news} with new sites, {}",
+            counted(runs, "run"),
+            counted(findings, "finding")
+        )
     }
 }
 

@@ -8,13 +8,14 @@ use grudge_lab::{Observations, role_after};
 use grudge_nodes::replica::ReplicaEvent;
 use grudge_nodes::replica::failpoint::Failpoint;
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
+use grudge_testbed::cluster::maelstrom::{Passage, Traffic};
 use grudge_testbed::cluster::{Observation, ObservedRole};
 use grudge_testbed::fault::{Fault, FaultKind, PartitionFault, PartitionShape};
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::store::file_calls::FileCallRow;
 use grudge_testbed::store::lanes::{LaneEvent, LaneKind};
-use grudge_testbed::store::messages::MessageRecord;
+use grudge_testbed::store::messages::{Fate, MessageRecord};
 
 use super::log_template;
 use crate::shrink::node_id;
@@ -38,8 +39,6 @@ impl Happening {
 /// The kinds of [`Happening`].
 pub(super) enum What {
     Cue(Cue),
-    /// It has sent a message of this type to another node. Unlike a cue, that cannot be waited for.
-    Sent(String),
     FaultBegan(FaultKind),
     FaultEnded(FaultKind),
     /// Its state machine is at this position of the log.
@@ -48,13 +47,14 @@ pub(super) enum What {
     Epoch(u64),
 }
 
-/// Returns the timeline of a run.
-pub(super) fn of(observations: Observations, schedule: &Schedule) -> Vec<Happening> {
+/// Returns the timeline of a run with so many nodes.
+pub(super) fn of(observations: Observations, schedule: &Schedule, nodes: usize) -> Vec<Happening> {
     let of_nodes = match observations {
         Observations::Steps(activity) => of_steps(activity),
         Observations::Signs { lanes, calls, messages } => {
             let mut timeline = of_signs(&lanes, calls);
-            timeline.extend(messages.filter_map(of_message));
+            let has_told_roles = timeline.iter().any(Happening::is_election);
+            timeline.extend(of_messages(messages, nodes).into_iter().filter(|it| !has_told_roles || !it.is_election()));
             timeline
         }
     };
@@ -108,13 +108,32 @@ fn in_any_instance(pattern: String) -> String {
     }
 }
 
-/// Returns a message between two of Maelstrom's nodes as a happening of its sender.
-fn of_message(message: MessageRecord) -> Option<Happening> {
-    let sender = node_id(&message.from).filter(|_| node_id(&message.to).is_some() && !message.kind.is_empty())?;
-    let at = Duration::try_from_secs_f64(message.sent).ok()?;
+/// Returns what Maelstrom's nodes have sent to each other and received, and the leaders that this shows.
+fn of_messages(messages: impl Iterator<Item = MessageRecord>, nodes: usize) -> Vec<Happening> {
+    // The journal has the names by which the program knows the nodes. If those count from 0, that is the last node.
+    let index = |name: &str| Some((node_id(name)?.0 as usize + nodes - 1) % nodes);
 
-    // The journal has the names by which the program knows the nodes, which may count from 0. Only the type matters.
-    Some(Happening { at, node: (sender.0 as usize).saturating_sub(1), what: What::Sent(message.kind) })
+    let mut traffic = Traffic::new(nodes);
+    let mut timeline = Vec::new();
+
+    for message in messages.filter(|message| !message.kind.is_empty()) {
+        let Some((from, to)) = index(&message.from).zip(index(&message.to)) else { continue };
+        let was_delivered = message.fate == Fate::Delivered;
+
+        let mut push = |seconds: f64, node, what| {
+            let at = Duration::try_from_secs_f64(seconds).unwrap_or_default();
+            timeline.push(Happening { at, node, what: What::Cue(Cue::Observed(what)) });
+        };
+
+        push(message.sent, from, Observation::Sent(message.kind.clone()));
+        if was_delivered {
+            push(message.ended, to, Observation::Received(message.kind));
+        }
+        if let Some(leader) = traffic.add(Passage { from, to, was_delivered }) {
+            push(message.ended, leader, Observation::Role(ObservedRole::Leader));
+        }
+    }
+    timeline
 }
 
 fn lane_cue(event: &LaneEvent) -> Option<Cue> {

@@ -140,7 +140,7 @@ impl StoredRun {
         let mut left_out = Vec::new();
         let mut supported = self.schedule.clone();
         for fault in supported.faults.iter_mut().filter(|fault| fault.error.is_none()) {
-            if let Err(reason) = world.check_step(&fault.as_drawn()) {
+            if let Err(reason) = world.check_step(&fault.as_drawn(), &self.spec.system) {
                 left_out.push(format!("at {:?}: {} ({reason})", fault.start_time(), fault.drawn));
                 fault.error = Some(reason);
             }
@@ -155,7 +155,7 @@ impl StoredRun {
                 spec.script = script.steps;
                 spec.time = SignedDuration::try_from(script.time).unwrap_or(spec.time);
             }
-            ReplayMode::Script => spec.script.retain(|step| world.check_step(step).is_ok()),
+            ReplayMode::Script => spec.script.retain(|step| world.check_step(step, &self.spec.system).is_ok()),
         }
         ReplayTest { spec, left_out }
     }

@@ -210,13 +210,6 @@ impl Outcome {
         }
     }
 
-    /// Lets its discounted failures count, if it has one that counts anyway.
-    pub(super) fn put_down_to_chance(&mut self) {
-        if self.first_failure.is_some() {
-            self.tries.failed += std::mem::take(&mut self.discounted);
-        }
-    }
-
     /// Returns true if it has failed, but only in runs that do not count.
     pub(super) fn is_discounted(&self) -> bool {
         self.discounted > 0 && self.first_failure.is_none()

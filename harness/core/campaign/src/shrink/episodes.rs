@@ -5,6 +5,7 @@ use std::iter;
 use std::ops::Range;
 use std::time::Duration;
 
+use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::nemesis::{Step, Trigger, episodes};
 use grudge_testbed::spec::TestSpec;
@@ -16,10 +17,8 @@ use super::{Original, omissions, passes};
 const SUSPECTS: usize = 3;
 /// An episode is repeated until a run is about this long, so that the start of its cluster is the smaller part.
 const RUN_LENGTH: Duration = Duration::from_secs(15);
-/// The most rounds with which an episode is first tried. Only one that does not always fail gets more.
+/// The most rounds with which an episode is tried.
 const MAX_ROUNDS: usize = 5;
-/// A defect that needs luck gets so many times as many rounds.
-const MORE_ROUNDS: u8 = 3;
 /// The time of a round beyond its faults.
 const MARGIN: Duration = Duration::from_secs(1);
 
@@ -41,19 +40,20 @@ pub(super) fn suspects(original: &Original<'_>) -> Vec<TestSpec> {
         first += steps.len();
     }
 
-    // Only the search needs the calls on files.
-    let plain = TestSpec { script: Vec::new(), faults: Vec::new(), record_files: false, ..original.spec.clone() };
+    // Only the search needs the calls on files. An early end saves no time, since rivals wait for the runs that pass.
+    let plain = TestSpec {
+        script: Vec::new(),
+        faults: Vec::new(),
+        record_files: false,
+        fail_fast: false,
+        ..original.spec.clone()
+    };
     let mut suspects: Vec<TestSpec> = all.iter().rev().take(SUSPECTS).map(|episode| episode.repeated(&plain)).collect();
 
     if all.len() != 1 {
         suspects.push(TestSpec { script: all.into_iter().flat_map(|episode| episode.steps).collect(), ..plain });
     }
     suspects
-}
-
-/// Returns true if a test has more episodes than are tried alone.
-pub(super) fn are_many(test: &TestSpec) -> bool {
-    episodes::split(&test.script).count() > SUSPECTS
 }
 
 /// Keeps only the last episode, or removes a half or a quarter of them.
@@ -71,17 +71,10 @@ pub(super) fn fewer(test: &TestSpec) -> Vec<TestSpec> {
     passes::distinct(cuts).into_iter().map(|cut| TestSpec { script: without(cut), ..test.clone() }).collect()
 }
 
-/// Returns a test of [`suspects`] with more rounds, and the time for them.
-pub(super) fn with_more_rounds(test: &TestSpec) -> TestSpec {
-    let rounds = omissions::rounds(&test.script) * usize::from(MORE_ROUNDS);
-    let script = omissions::in_rounds(test.script.clone(), rounds);
-    TestSpec { script, time: test.time * i32::from(MORE_ROUNDS), ..test.clone() }
-}
-
 impl Episode {
     /// Returns `None` if none of its faults has come to an end. `recorded` has the fault of each step.
     fn of(steps: &[Step], recorded: &[RecordedFault]) -> Option<Episode> {
-        // A step at a fixed time, as a measuring run has it, could not be repeated.
+        // A step at a fixed time could not be repeated.
         let mut steps = steps.to_vec();
         if let Trigger::At(time) = steps[0].when {
             steps[0].when = Trigger::Calm(time);
@@ -95,7 +88,11 @@ impl Episode {
 
     /// Returns a test that has it in several rounds.
     fn repeated(&self, plain: &TestSpec) -> TestSpec {
-        let rounds = (RUN_LENGTH.div_duration_f64(self.length) as usize).clamp(1, MAX_ROUNDS);
+        // A second wipe would be no first start, and would take the data of the clients.
+        let has_wipe = self.steps.iter().any(|step| step.fault.kind() == FaultKind::Wipe);
+        let most = if has_wipe { 1 } else { MAX_ROUNDS };
+
+        let rounds = (RUN_LENGTH.div_duration_f64(self.length) as usize).clamp(1, most);
         let time = SignedDuration::from_secs((self.length.as_secs() + 1).cast_signed()) * rounds as i32;
         TestSpec { script: omissions::in_rounds(self.steps.clone(), rounds), time, ..plain.clone() }
     }
@@ -125,9 +122,6 @@ mod tests {
         let [test] = suspects.as_slice() else { panic!("one episode is one suspect: {suspects:?}") };
         assert_eq!(test.script[0].calm(), Some(Duration::from_secs(1)));
         assert_eq!((omissions::rounds(&test.script), test.time.as_secs()), (5, 20));
-
-        let longer = with_more_rounds(test);
-        assert_eq!((omissions::rounds(&longer.script), longer.time.as_secs()), (15, 60));
     }
 
     #[test]

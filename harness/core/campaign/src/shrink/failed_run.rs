@@ -13,6 +13,7 @@ use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::RunFolder;
 use jiff::SignedDuration;
 
+use super::distinct;
 use crate::replay::open_run;
 
 /// The times of a script are rounded to so many milliseconds where runs are not timed more exactly.
@@ -58,10 +59,14 @@ impl Original<'_> {
         self.schedule.faults.iter().take_while(|fault| self.moment.is_none_or(|moment| fault.start <= moment))
     }
 
-    /// Returns its test without the later steps of its script, if it has any.
-    pub(super) fn up_to_violation(&self) -> Option<TestSpec> {
-        let (early, late) = self.spec.script.split_at_checked(self.early_faults().count())?;
-        (!late.is_empty()).then(|| TestSpec { script: early.to_vec(), ..self.spec.clone() })
+    /// Returns its test without the steps and the time after its violation, then only without those steps, and then whole.
+    pub(super) fn cuts(&self) -> Vec<TestSpec> {
+        let early = self.early_faults().count().min(self.spec.script.len());
+        let without_steps = TestSpec { script: self.spec.script[..early].to_vec(), ..self.spec.clone() };
+
+        let needed = self.moment.map(|moment| SignedDuration::from_secs(moment.ceil() as i64 + 1));
+        let time = needed.map_or(self.spec.time, |needed| needed.min(self.spec.time));
+        distinct([TestSpec { time, ..without_steps.clone() }, without_steps, self.spec.clone()])
     }
 }
 

@@ -17,8 +17,8 @@
 //! off, which are tried once. A candidate that the harness refuses is skipped, and so is one that leaves more checks
 //! [undecided] than the test.
 //!
-//! The [`Shrinker`] runs the candidates in a lab, each [several times](attempts). Its [policy] says which passes are
-//! used, how often a candidate must fail, and how the result is confirmed.
+//! The [`Shrinker`] runs the candidates in a lab, each [several times](attempts). Its [policy] says how often a
+//! candidate must fail, and how the result is confirmed.
 //!
 //! # Limits
 //!
@@ -48,6 +48,7 @@ pub use file::{recorded_failure, text};
 #[doc(hidden)]
 pub use grudge_testbed::finding::Findings as FailureKind;
 pub(super) use node_name::node_id;
+pub(crate) use passes::distinct;
 pub use policy::Origin;
 pub use search::{CandidateRunner, SearchStats, ShrinkSearch};
 pub use shrinker::{SearchEnd, Shrinker};

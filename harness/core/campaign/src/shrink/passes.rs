@@ -17,11 +17,12 @@ pub(super) type Pass = fn(&TestSpec) -> Vec<TestSpec>;
 
 /// All passes. Those that make later ones cheaper come first: a run that is half as long costs half as much and has
 /// lost half of its faults.
-pub(super) const ALL: [Pass; 10] = [
+pub(super) const ALL: [Pass; 11] = [
     shorter_time,
     lower_rate,
     fewer_faults,
     fewer_rounds,
+    each_of_few_faults,
     fewer_nodes,
     fewer_workers,
     fewer_keys,
@@ -30,16 +31,12 @@ pub(super) const ALL: [Pass; 10] = [
     simpler_steps,
 ];
 
-/// The passes that have few candidates, and matter most to a reader.
-pub(super) const COARSE: [Pass; 5] =
-    [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time, fewer_nodes];
-
-/// The passes that a test with `fail-fast` gets while its failing runs still end early: one list for [`ALL`], and one
-/// for [`COARSE`].
+/// The passes that a test with `fail-fast` gets while its failing runs still end early.
 pub(super) const BEFORE_ALL: [Pass; 1] = [shorter_time];
-pub(super) const BEFORE_COARSE: [Pass; 4] = [fewer_rounds, half_of_the_faults, omissions::candidates, shorter_time];
 
-/// Of more faults than these, it takes too long to leave out one at a time.
+/// A script is first cut in at most so many parts.
+const LARGER_PARTS: usize = 4;
+/// Of more faults than these, it takes too long to leave out one at a time twice.
 const FEW_FAULTS: usize = 4;
 
 /// Round times in milliseconds.
@@ -64,14 +61,18 @@ pub(super) fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
     candidates
 }
 
-/// Keeps the last or the first half of many faults.
-fn half_of_the_faults(spec: &TestSpec) -> Vec<TestSpec> {
-    if spec.script.len() <= FEW_FAULTS {
-        return Vec::new();
-    }
+/// Removes a half or a quarter of the faults.
+pub(super) fn larger_parts(spec: &TestSpec) -> Vec<TestSpec> {
+    let least = spec.script.len().div_ceil(LARGER_PARTS);
+    let is_bold =
+        |candidate: &TestSpec| !candidate.script.is_empty() && candidate.script.len() + least <= spec.script.len();
+    fewer_faults(spec).into_iter().filter(is_bold).collect()
+}
 
-    let (first, last) = spec.script.split_at(spec.script.len() / 2);
-    [last, first].map(|half| TestSpec { script: half.to_vec(), ..spec.clone() }).into()
+/// Leaves out each part of a short script in a way that keeps the others at their moments. Those runs also tell which
+/// parts are needed.
+fn each_of_few_faults(spec: &TestSpec) -> Vec<TestSpec> {
+    if spec.script.len() <= FEW_FAULTS { omissions::candidates(spec) } else { Vec::new() }
 }
 
 /// Repeats a step once, half as often, or once less.
@@ -302,7 +303,7 @@ fn rounder_durations(time: Duration) -> Vec<Duration> {
 }
 
 /// Removes duplicates and keeps the order.
-pub(super) fn distinct<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Vec<T> {
+pub(crate) fn distinct<T: PartialEq>(values: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();
     for value in values {
         if !distinct.contains(&value) {

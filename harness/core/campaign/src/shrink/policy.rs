@@ -1,25 +1,28 @@
-//! All that differs between one shrinking and another. It follows from what a run costs, from whether it repeats
-//! exactly, and from where the faults of the failed run came from.
+//! The two ways of shrinking.
+//!
+//! - *Exact*, where a test with its seed always gives the same run. Removing something changes the rest of the run, and
+//!   another seed may bring the failure back. A test that fails with one lucky seed only is worth little, so the failure
+//!   must not become rarer step by step.
+//! - *Statistical*, where no two runs are the same and each is costly. One failure proves that a candidate can fail, and
+//!   further runs of the result tell whether that was luck.
 
 use grudge_lab::Cost;
 use grudge_testbed::spec::TestSpec;
 
 use super::attempts::{Cutoff, MEASURING_SEEDS, Seeds};
+use super::episodes;
 use super::failed_run::{self, Original};
-use super::passes::{self, Pass};
-use super::undecided::UndecidedRuns;
-use super::{episodes, omissions};
 
 /// Where runs repeat exactly, it suffices that a candidate fails with one in so many of its seeds.
 const ENOUGH_ONE_IN: u32 = 4;
-/// The further seeds of a candidate in a search, which has to share its time among all its findings.
-const SEEDS_IN_A_SEARCH: u32 = 12;
-/// The same when its last faults are pruned. It is short by then, so its runs cost little.
-const PRUNING_SEEDS: u32 = 60;
-/// The same where each run takes seconds.
-const FEW_SEEDS: u32 = 3;
-/// The runs of each candidate that repeats an episode. With fewer, luck would explain too much to tell what is needed.
-const TRIES_OF_AN_EPISODE: u32 = 4;
+/// The tries of each candidate in a search, which has to share its time among all its findings: where runs are cheap, and
+/// where each takes seconds.
+const MANY_TRIES: u32 = 12;
+const FEW_TRIES: u32 = 3;
+/// When its last faults are pruned, a candidate gets so many times its usual seeds. It is short by then.
+const PRUNING_FACTOR: u32 = 5;
+/// A search on real processes has time for only a few runs one after another, so it tries so many candidates at once.
+const RIVALS_IN_A_SEARCH: usize = 4;
 /// No candidate gets more tries, since their seeds are listed before the first is run.
 const MAX_TRIES: u64 = 100_000;
 
@@ -32,179 +35,119 @@ pub enum Origin {
     Search,
 }
 
-/// The rules of one shrinking.
-pub(super) struct Policy {
-    /// Set if a script of many episodes first loses those without which it still fails with its own seed.
-    pub(super) thins_out: bool,
-    /// Lists the tests of which one has to fail before anything is removed.
-    pub(super) starts: fn(&Original<'_>) -> Vec<TestSpec>,
-    /// Set if the original test is known to fail here with its seed, so that it serves if none of those does.
-    pub(super) trusts_original: bool,
-    /// Set if those tests differ only in their triggers and targets, so that the one which decides most checks is best.
-    pub(super) has_equal_starts: bool,
-    /// The passes that come before `fail-fast` is turned off, and those that follow.
-    pub(super) first_passes: &'static [Pass],
-    pub(super) passes: &'static [Pass],
-    /// The result should be valid once the defect is mended, so a candidate should leave no further check
-    /// [undecided](super::undecided).
-    pub(super) undecided: UndecidedRuns,
-    /// The most candidates that are run together. Of these, the one that fails most often is chosen.
-    pub(super) rivals: usize,
-    pub(super) seeds: Seeds,
-    /// The number of failures beyond which none are asked for; without one, each candidate has all its tries.
-    enough: Option<u32>,
-    /// A candidate may fail so many times fewer than the test that it replaces.
-    tolerance: u32,
-    /// Set if the first run starts although it cannot end in time.
-    pub(super) always_runs_once: bool,
-    /// The seeds of the last stages. In each, the smallest candidate loses every fault without which any of them fails.
-    /// Until then it has kept those that only make its failure more frequent, and a reader would take them for its cause.
-    pub(super) pruning: &'static [Seeds],
-    pub(super) confirmation: Confirmation,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    Exact,
+    Statistical,
 }
 
-/// What is done with the smallest candidate, which may have failed by luck.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Confirmation {
-    /// It is run with so many seeds by which it was not chosen. The time limit ends them unless they `may_overrun` it.
-    OtherSeeds { count: u32, may_overrun: bool },
-    /// It is run again, and so are larger candidates if it seldom fails. Time is kept back for that.
-    FurtherRuns,
-    /// Unless it has failed in every try, its steps are repeated more often.
-    MoreRounds,
+/// The rules of one shrinking.
+#[derive(Clone, Copy)]
+pub(super) struct Policy {
+    pub(super) method: Method,
+    /// The runs or the seeds of each candidate.
+    tries: u32,
+    is_of_search: bool,
+    /// Set if runs cost so little that nobody waits for a few more.
+    is_cheap: bool,
 }
 
 impl Policy {
     pub(super) fn new(cost: Cost, repeats_exactly: bool, origin: Origin) -> Policy {
         let is_cheap = cost.is_low();
+        let tries = match origin {
+            Origin::Test { tries } => tries.min(MAX_TRIES) as u32,
+            Origin::Search if is_cheap => MANY_TRIES,
+            Origin::Search => FEW_TRIES,
+        };
 
-        match origin {
-            Origin::Test { tries } if repeats_exactly => Policy {
-                confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: is_cheap },
-                ..Policy::by_seeds(bounded(tries))
-            },
-            Origin::Test { tries } => Policy::by_one_failure(bounded(tries)),
-            Origin::Search if !repeats_exactly => Policy::by_comparison(),
-            Origin::Search if is_cheap => Policy::by_many_seeds(),
-            Origin::Search => Policy::by_few_seeds(),
+        let method = if repeats_exactly { Method::Exact } else { Method::Statistical };
+        Policy { method, tries, is_of_search: matches!(origin, Origin::Search), is_cheap }
+    }
+
+    /// Returns true if the original test is known to fail here with its seed.
+    pub(super) fn trusts_original(self) -> bool {
+        self.method == Method::Exact && self.is_of_search
+    }
+
+    /// Lists the tests of which one has to fail before anything is removed.
+    pub(super) fn starts(self, original: &Original<'_>) -> Vec<TestSpec> {
+        match self.method {
+            Method::Exact => failed_run::scripted(original.spec, original.schedule),
+            Method::Statistical if self.is_of_search => episodes::suspects(original),
+            Method::Statistical => {
+                failed_run::scripted_with_round_times(&original.up_to_early_end(), original.schedule)
+            }
         }
     }
 
-    /// Removing something from a test changes the rest of its run, and another seed may bring the failure back. A test
-    /// that fails with one lucky seed only is worth little, so the failure must not become rarer step by step.
-    fn by_seeds(count: u32) -> Policy {
-        Policy {
-            starts: |original| failed_run::scripted(original.spec, original.schedule),
-            trusts_original: false,
-            has_equal_starts: true,
-            first_passes: &passes::BEFORE_ALL,
-            passes: &passes::ALL,
-            undecided: UndecidedRuns::Discounted,
-            rivals: 1,
-            seeds: Seeds::OwnAndLowest { count },
-            enough: Some((count / ENOUGH_ONE_IN).max(1)),
-            tolerance: 0,
-            always_runs_once: false,
-            thins_out: false,
-            pruning: &[],
-            confirmation: Confirmation::OtherSeeds { count: MEASURING_SEEDS, may_overrun: true },
-        }
+    /// Returns true if those tests differ only in their triggers and targets.
+    pub(super) fn has_equal_starts(self) -> bool {
+        self.method == Method::Exact || !self.is_of_search
     }
 
-    /// A search with cheap runs also has the time to prune its result.
-    fn by_many_seeds() -> Policy {
-        Policy {
-            trusts_original: true,
-            // The first stage takes one run for each candidate, and so gets through a long script in little time.
-            pruning: &[Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_SEEDS }],
-            ..Policy::by_seeds(SEEDS_IN_A_SEARCH)
-        }
+    /// Returns true if the first run starts although it cannot end in time. A user who asks for it wants an answer.
+    pub(super) fn always_runs_once(self) -> bool {
+        self.method == Method::Statistical && !self.is_of_search
     }
 
-    /// A search with costly runs has time for only a few dozen. So it begins with single episodes, and makes
-    /// only the largest cuts.
-    fn by_few_seeds() -> Policy {
-        Policy {
-            starts: episodes::suspects,
-            trusts_original: true,
-            thins_out: true,
-            has_equal_starts: false,
-            first_passes: &passes::BEFORE_COARSE,
-            passes: &passes::COARSE,
-            enough: Some(2),
-            confirmation: Confirmation::OtherSeeds { count: FEW_SEEDS + 1, may_overrun: false },
-            ..Policy::by_seeds(FEW_SEEDS)
-        }
+    /// Returns the most candidates that are run together. Of these, the one that fails most often is chosen.
+    pub(super) fn rivals(self) -> usize {
+        if self.method == Method::Statistical && self.is_of_search { RIVALS_IN_A_SEARCH } else { 1 }
     }
 
-    /// Where no two runs are the same and each is costly, one failure proves that a candidate can fail.
-    fn by_one_failure(tries: u32) -> Policy {
-        Policy {
-            starts: |original| failed_run::scripted_with_round_times(&original.up_to_early_end(), original.schedule),
-            trusts_original: false,
-            has_equal_starts: true,
-            first_passes: &passes::BEFORE_ALL,
-            passes: &passes::ALL,
-            undecided: UndecidedRuns::Discounted,
-            rivals: 1,
-            seeds: Seeds::Own { tries },
-            enough: Some(1),
-            tolerance: 0,
-            always_runs_once: true,
-            thins_out: false,
-            pruning: &[],
-            confirmation: Confirmation::FurtherRuns,
-        }
+    /// Returns the demand on a candidate while it is shrunk.
+    pub(super) fn usual_demand(self) -> Demand {
+        let (seeds, enough) = match self.method {
+            Method::Exact => (Seeds::OwnAndLowest { count: self.tries }, (self.tries / ENOUGH_ONE_IN).max(1)),
+            Method::Statistical => (Seeds::Own { tries: self.tries }, 1),
+        };
+        Demand { seeds, enough, must_decide: true }
     }
 
-    /// A search has time for only a few costly runs one after another, but for many side by side. It compares the last
-    /// episodes, and then the ways to leave out one part of the best. Those runs also tell which parts are needed.
-    fn by_comparison() -> Policy {
-        Policy {
-            // An early end saves no time here, since a comparison waits for the runs that pass.
-            starts: |original| {
-                episodes::suspects(&Original {
-                    spec: &TestSpec { fail_fast: false, ..original.spec.clone() },
-                    ..*original
-                })
-            },
-            trusts_original: false,
-            has_equal_starts: false,
-            first_passes: &[],
-            passes: &[omissions::candidates],
-            undecided: UndecidedRuns::PutDownToChance,
-            rivals: usize::MAX,
-            seeds: Seeds::Near { tries: TRIES_OF_AN_EPISODE },
-            enough: None,
-            tolerance: 1,
-            always_runs_once: false,
-            thins_out: false,
-            pruning: &[],
-            confirmation: Confirmation::MoreRounds,
-        }
+    /// Returns the demands of the last stages. In each, the smallest candidate loses every fault without which any of its
+    /// seeds fails. Until then it has kept those that only make its failure more frequent, or only keep a check decided,
+    /// and a reader would take them for its cause.
+    pub(super) fn pruning(self) -> Vec<Demand> {
+        // The first stage takes one run for each candidate, and so gets through a long script in little time.
+        let stages = [Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_FACTOR * self.tries }];
+        let demands = stages.map(|seeds| Demand { seeds, enough: 1, must_decide: false });
+
+        if self.trusts_original() { demands.into() } else { Vec::new() }
     }
 
-    /// Changes to the rules of a stage of the pruning.
-    pub(super) fn prune_with(&mut self, seeds: Seeds) {
-        self.seeds = seeds;
-        self.enough = Some(1);
-
-        // A fault that only keeps a check decided would be taken for a cause as well.
-        self.undecided = UndecidedRuns::Counted;
-    }
-
-    /// Returns how often a candidate must fail to replace a test that has failed so often.
-    pub(super) fn failures_needed(&self, before: u32) -> u32 {
-        before.min(self.enough.unwrap_or(u32::MAX)).saturating_sub(self.tolerance).max(1)
-    }
-
-    pub(super) fn cutoff(&self, needed: u32) -> Option<Cutoff> {
-        self.enough.map(|enough| Cutoff { needed, enough })
+    /// Returns the number of the seeds by which an exact result is measured, and whether the time limit ends that.
+    pub(super) fn measurement(self) -> Measurement {
+        let seeds = if self.is_cheap || !self.is_of_search { MEASURING_SEEDS } else { self.tries + 1 };
+        Measurement { seeds, may_overrun: self.is_cheap }
     }
 }
 
-fn bounded(tries: u64) -> u32 {
-    tries.min(MAX_TRIES) as u32
+/// What a candidate has to do to replace the test.
+#[derive(Clone, Copy)]
+pub(super) struct Demand {
+    pub(super) seeds: Seeds,
+    /// The number of failures beyond which none are asked for.
+    enough: u32,
+    /// Set if it may leave no further check [undecided](super::undecided), so that the result is valid once the defect
+    /// is fixed.
+    pub(super) must_decide: bool,
+}
+
+/// The runs of an exact result with seeds by which it was not chosen.
+pub(super) struct Measurement {
+    pub(super) seeds: u32,
+    pub(super) may_overrun: bool,
+}
+
+impl Demand {
+    /// One failure with the candidate's own seed.
+    pub(super) const OWN_SEED: Demand = Demand { seeds: Seeds::Own { tries: 1 }, enough: 1, must_decide: true };
+
+    /// Returns how often a candidate must fail to replace a test that has failed so often.
+    pub(super) fn cutoff(self, before: u32) -> Cutoff {
+        Cutoff { needed: before.clamp(1, self.enough), enough: self.enough }
+    }
 }
 
 #[cfg(test)]
@@ -212,11 +155,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_candidate_must_fail_about_as_often_as_the_test_that_it_replaces() {
-        let needed = |policy: Policy| [0, 1, 2, 4, 9].map(|before| policy.failures_needed(before));
+    fn only_an_exact_candidate_must_fail_about_as_often_as_the_test_that_it_replaces() {
+        let needed = |method| {
+            let demand = Policy { method, tries: 16, is_of_search: false, is_cheap: true }.usual_demand();
+            [0, 1, 2, 4, 9].map(|before| demand.cutoff(before).needed)
+        };
 
-        assert_eq!(needed(Policy::by_seeds(16)), [1, 1, 2, 4, 4]);
-        assert_eq!(needed(Policy::by_one_failure(3)), [1; 5]);
-        assert_eq!(needed(Policy::by_comparison()), [1, 1, 1, 3, 8]);
+        assert_eq!(needed(Method::Exact), [1, 1, 2, 4, 4]);
+        assert_eq!(needed(Method::Statistical), [1; 5]);
     }
 }

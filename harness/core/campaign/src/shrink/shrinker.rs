@@ -15,12 +15,13 @@ use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
 use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
-use super::policy::{Confirmation, Origin, Policy};
+use super::policy::{Demand, Measurement, Method, Origin, Policy};
 use super::shrunk_test::RELIABLE;
 use super::time_limit::TimeLimit;
-use super::undecided::{UndecidedChecks, UndecidedRuns};
+use super::undecided::UndecidedChecks;
 use super::{
     CandidateRunner, Original, Reliability, SearchStats, ShrinkSearch, ShrunkTest, episodes, missed_steps, omissions,
+    passes,
 };
 
 /// The runs that measure a test are started so many times, to make up for those that the harness could not finish.
@@ -31,6 +32,8 @@ pub struct Shrinker {
     lab: Lab,
     goal: Goal,
     policy: Policy,
+    /// That of the present stage.
+    demand: Demand,
     time: TimeLimit,
     /// The candidates that may still become the result, each smaller than the one before.
     accepted: Vec<Accepted>,
@@ -65,8 +68,17 @@ impl Shrinker {
     pub fn new(lab: Lab, goal: Goal, origin: Origin, time: Duration) -> Shrinker {
         let world = lab.world();
         let policy = Policy::new(world.cost(), world.repeats_exactly(), origin);
-        let time = TimeLimit::new(time, world.cost(), &policy);
-        Shrinker { lab, goal, policy, time, accepted: Vec::new(), rejected: Vec::new(), discounted: 0 }
+        let time = TimeLimit::new(time, world.cost(), policy);
+        Shrinker {
+            lab,
+            goal,
+            policy,
+            demand: policy.usual_demand(),
+            time,
+            accepted: Vec::new(),
+            rejected: Vec::new(),
+            discounted: 0,
+        }
     }
 
     /// Reproduces the failure of a run, and reduces its test. Calls `on_smaller` with each smaller one.
@@ -74,36 +86,26 @@ impl Shrinker {
     /// # Errors
     /// No test that repeats its faults could be run, so nothing is known about the failure.
     pub fn search(&mut self, original: &Original<'_>, on_smaller: &dyn Fn(&TestSpec)) -> Result<SearchEnd, Failure> {
-        let Policy { starts, trusts_original, first_passes, passes, pruning, .. } = self.policy;
         let original = &Original { spec: &original.requiring_few_operations(), ..*original };
 
-        let thinned = self.thin_out(original, on_smaller);
-        let starts = match self.last_failure() {
-            None => starts(original),
-            Some(last) if episodes::are_many(&last.spec) => {
-                starts(&Original { spec: &last.spec, schedule: &last.schedule()?, moment: None })
-            }
-            Some(_) => Vec::new(),
-        };
+        // A script that is known to fail is only ever cut, so the result is never longer however little time there is.
+        let cut = if self.policy.trusts_original() { self.cut_down(original, on_smaller)? } else { None };
+        let starts = if cut.is_some() { Vec::new() } else { self.policy.starts(original) };
 
         let mut search = ShrinkSearch::new(self, on_smaller);
         let reproduced = search.reproduce_by(&starts)?;
         let mut tried = search.tried;
 
-        let mut failing = reproduced.map(|first| self.better_start(&starts).unwrap_or(first)).or(thinned);
-        if failing.is_none() && trusts_original {
-            failing = Some(original.spec.clone());
-        }
+        let failing = reproduced.map(|first| self.better_start(&starts).unwrap_or(first)).or(cut);
 
         let mut search = ShrinkSearch::new(self, on_smaller);
         search.tried = tried;
-        let failing = failing.map(|failing| search.let_run_to_its_end(first_passes, failing));
-        let mut smallest = failing.map(|failing| search.shrink_by(passes, failing));
+        let mut smallest = failing.map(|failing| search.shrink(failing));
         tried = search.tried;
 
         self.time.pruning_reserve = Duration::ZERO;
-        for seeds in pruning {
-            self.policy.prune_with(*seeds);
+        for demand in self.policy.pruning() {
+            self.demand = demand;
 
             let mut search = ShrinkSearch::new(self, on_smaller);
             search.tried = tried;
@@ -111,8 +113,8 @@ impl Shrinker {
             tried = search.tried;
         }
 
-        if trusts_original && self.accepted.is_empty() {
-            self.accept_original(original)?;
+        if self.policy.trusts_original() && self.accepted.is_empty() {
+            self.accept_first_of(vec![original.spec.clone()])?;
         }
 
         let length = smallest.as_ref().or(starts.first()).map_or(SignedDuration::ZERO, |test| test.time);
@@ -123,7 +125,7 @@ impl Shrinker {
     /// pass could decide those, since a candidate only has to be as good as its test.
     pub(super) fn better_start(&mut self, starts: &[TestSpec]) -> Option<TestSpec> {
         // An early end leaves a check undecided in all of them.
-        let first = self.last_failure().filter(|first| self.policy.has_equal_starts && !first.spec.fail_fast)?;
+        let first = self.last_failure().filter(|first| self.policy.has_equal_starts() && !first.spec.fail_fast)?;
         let undecided = UndecidedChecks::of(first.judgements()).count();
         if undecided == 0 {
             return None;
@@ -143,33 +145,39 @@ impl Shrinker {
         })
     }
 
-    /// Removes whole episodes from a long script, with one run for each candidate. Returns none if it has removed none.
-    fn thin_out(&mut self, original: &Original<'_>, on_smaller: &dyn Fn(&TestSpec)) -> Option<TestSpec> {
-        let test = original.up_to_violation().unwrap_or_else(|| original.spec.clone());
-        if !self.policy.thins_out || !episodes::are_many(&test) {
-            return None;
+    /// Cuts a script at its violation, and then removes as much of it as its own seed allows, with one run for each
+    /// candidate. Returns none for a test with random faults.
+    fn cut_down(
+        &mut self,
+        original: &Original<'_>,
+        on_smaller: &dyn Fn(&TestSpec),
+    ) -> Result<Option<TestSpec>, Failure> {
+        if original.spec.script.is_empty() {
+            return Ok(None);
         }
+        let Some(cut) = self.accept_first_of(original.cuts())? else { return Ok(None) };
 
-        let usual = std::mem::replace(&mut self.policy.seeds, Seeds::Own { tries: 1 });
-        ShrinkSearch::new(self, on_smaller).shrink_by(&[episodes::fewer], test);
-        self.policy.seeds = usual;
-
-        self.last_failure().map(|trial| trial.spec.clone())
+        self.demand = Demand::OWN_SEED;
+        let thinned = ShrinkSearch::new(self, on_smaller).shrink_by(&[episodes::fewer, passes::larger_parts], cut);
+        self.demand = self.policy.usual_demand();
+        Ok(Some(thinned))
     }
 
-    /// Falls back on the original test, if possible without its last steps. Even that needs a run of its own.
-    fn accept_original(&mut self, original: &Original<'_>) -> Result<(), Failure> {
-        // The shorter one may be refused, since a fault of it may last until one of the steps that it lacks.
-        let shorter = original.up_to_violation().and_then(|test| self.lab.run_one(test).ok());
-        let trial = match shorter.filter(|trial| self.goal.is_met_by(trial)) {
-            Some(trial) => trial,
-            None => self.lab.run_one(original.spec.clone())?,
-        };
-
-        if self.goal.is_met_by(&trial) {
-            self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
+    /// Accepts the first of these tests that fails, although the time may be up. The last is the original one.
+    fn accept_first_of(&mut self, tests: Vec<TestSpec>) -> Result<Option<TestSpec>, Failure> {
+        let count = tests.len();
+        for (test, number) in tests.into_iter().zip(1..) {
+            match self.lab.run_one(test.clone()) {
+                Ok(trial) if self.goal.is_met_by(&trial) => {
+                    self.accept(Accepted { trial, tries: Reliability::EXACT, checked_tries: Reliability::EXACT });
+                    return Ok(Some(test));
+                }
+                Err(failure) if number == count => return Err(failure),
+                // A shorter one may be refused, since a fault of it may last until one of the steps that it lacks.
+                Ok(_) | Err(_) => {}
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns what the search has seen of the smallest candidate without each of its parts.
@@ -191,13 +199,9 @@ impl Shrinker {
     pub fn confirm(mut self, on_measuring: &dyn Fn(&TestSpec)) -> Result<Option<ShrunkTest>, Failure> {
         let Some(smallest) = self.accepted.pop() else { return Ok(None) };
 
-        let small = match self.policy.confirmation {
-            Confirmation::OtherSeeds { count, may_overrun } => {
-                let budget = if may_overrun { Budget::UNLIMITED } else { self.time.budget };
-                self.with_other_seeds(smallest, count, budget, on_measuring)?
-            }
-            Confirmation::FurtherRuns => self.most_reliable(smallest, on_measuring),
-            Confirmation::MoreRounds => self.with_enough_rounds(smallest, on_measuring)?,
+        let small = match self.policy.method {
+            Method::Exact => self.with_other_seeds(smallest, on_measuring)?,
+            Method::Statistical => self.most_reliable(smallest, on_measuring),
         };
         Ok(Some(small))
     }
@@ -205,11 +209,12 @@ impl Shrinker {
     fn with_other_seeds(
         &mut self,
         smallest: Accepted,
-        count: u32,
-        budget: Budget,
         on_measuring: &dyn Fn(&TestSpec),
     ) -> Result<ShrunkTest, Failure> {
         on_measuring(&smallest.trial.spec);
+
+        let Measurement { seeds: count, may_overrun } = self.policy.measurement();
+        let budget = if may_overrun { Budget::UNLIMITED } else { self.time.budget };
 
         let mut attempts = Attempts::new(&mut self.lab, &self.goal, Seeds::Measuring { count }, budget);
         let outcome = attempts.run_one(&smallest.trial.spec)?;
@@ -226,25 +231,21 @@ impl Shrinker {
     }
 
     /// Runs candidates as far as the time allows.
-    fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Option<Cutoff>) -> Result<Vec<Outcome>, Failure> {
-        let smallest = self.last_failure().filter(|_| self.policy.undecided != UndecidedRuns::Counted);
+    fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Cutoff) -> Result<Vec<Outcome>, Failure> {
+        let smallest = self.last_failure().filter(|_| self.demand.must_decide);
         let tolerated = smallest.map(|trial| UndecidedChecks::of(trial.judgements()));
-        let Shrinker { lab, goal, policy, time, .. } = self;
+        let Shrinker { lab, goal, policy, demand, time, .. } = self;
 
         // The lab also knows how long a cluster takes to start and to end.
-        let budget = if policy.always_runs_once { Budget::UNLIMITED } else { time.budget };
-        let mut attempts = Attempts { lab, goal, seeds: policy.seeds, cutoff, tolerated: tolerated.as_ref(), budget };
-        let mut outcomes = attempts.run_if(tests, &mut |test| time.start(test.time))?;
-
-        if policy.undecided == UndecidedRuns::PutDownToChance {
-            outcomes.iter_mut().for_each(Outcome::put_down_to_chance);
-        }
-        Ok(outcomes)
+        let budget = if policy.always_runs_once() { Budget::UNLIMITED } else { time.budget };
+        let mut attempts =
+            Attempts { lab, goal, seeds: demand.seeds, cutoff: Some(cutoff), tolerated: tolerated.as_ref(), budget };
+        attempts.run_if(tests, &mut |test| time.start(test.time))
     }
 
     fn accept(&mut self, candidate: Accepted) {
         // Only further runs can lead back to a larger candidate, and the run of each may hold a whole history.
-        if self.policy.confirmation != Confirmation::FurtherRuns {
+        if self.policy.method == Method::Exact {
             self.accepted.clear();
         }
 
@@ -269,8 +270,7 @@ impl Shrinker {
     /// Returns the smallest candidate without the steps that its run has missed, if it fails without them. With them,
     /// it would be `unknown` once the defect is mended.
     fn without_missed_steps(&mut self) -> Option<TestSpec> {
-        // A step that one run has missed by chance is needed in the next.
-        let last = self.last_failure().filter(|_| self.policy.undecided != UndecidedRuns::PutDownToChance)?;
+        let last = self.last_failure()?;
 
         // Listing the faults of a simulation takes as long as writing its results.
         if !UndecidedChecks::of(last.judgements()).include(&CheckId::Faults) {
@@ -328,26 +328,6 @@ impl Shrinker {
         }
         tries
     }
-
-    /// Returns the smallest candidate, with more rounds if it fails more often then.
-    fn with_enough_rounds(
-        &mut self,
-        mut chosen: Accepted,
-        on_measuring: &dyn Fn(&TestSpec),
-    ) -> Result<ShrunkTest, Failure> {
-        if chosen.tries.failed < chosen.tries.runs && !chosen.trial.spec.script.is_empty() {
-            let longer = episodes::with_more_rounds(&chosen.trial.spec);
-            on_measuring(&longer);
-
-            let outcome = self.try_in_time(&[longer], None)?.remove(0);
-            if let Some(longer) = Accepted::of(outcome).filter(|longer| longer.tries.failed > chosen.tries.failed) {
-                chosen = longer;
-            }
-        }
-
-        let reliability = Reliability::WhileChosen(chosen.tries);
-        Ok(self.result(chosen, reliability))
-    }
 }
 
 impl CandidateRunner for Shrinker {
@@ -360,7 +340,7 @@ impl CandidateRunner for Shrinker {
     }
 
     fn rivals(&self) -> usize {
-        self.policy.rivals
+        self.policy.rivals()
     }
 
     fn discounted(&self) -> usize {
@@ -369,13 +349,13 @@ impl CandidateRunner for Shrinker {
 
     fn best_of(&mut self, rivals: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
         let tests: Vec<TestSpec> = rivals.iter().map(|candidate| self.without_late_steps(candidate)).collect();
-        let needed = self.policy.failures_needed(self.accepted.last().map_or(0, |last| last.tries.failed));
-        let mut outcomes = self.try_in_time(&tests, self.policy.cutoff(needed))?;
+        let cutoff = self.demand.cutoff(self.accepted.last().map_or(0, |last| last.tries.failed));
+        let mut outcomes = self.try_in_time(&tests, cutoff)?;
         self.discounted = outcomes.iter().filter(|outcome| outcome.is_discounted()).count();
 
         // Of those that fail equally often, the first is the boldest.
         let best = (0..outcomes.len()).rev().max_by_key(|index| outcomes[*index].tries.failed);
-        if let Some(best) = best.filter(|best| outcomes[*best].tries.failed >= needed) {
+        if let Some(best) = best.filter(|best| outcomes[*best].tries.failed >= cutoff.needed) {
             let best = Accepted::of(outcomes.swap_remove(best)).expect("a candidate has to fail at least once");
             let test = best.trial.spec.clone();
 

@@ -7,7 +7,7 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::spec;
 use jiff::SignedDuration;
 
-use super::policy::{Confirmation, Policy};
+use super::policy::{Method, Policy};
 use super::shrunk_test::RELIABLE;
 
 /// At most one in so many parts of the budget is kept back for further runs of the result.
@@ -29,14 +29,14 @@ pub(super) struct TimeLimit {
 }
 
 impl TimeLimit {
-    pub(super) fn new(time: Duration, cost: Cost, policy: &Policy) -> TimeLimit {
-        let has_reserve = policy.confirmation == Confirmation::FurtherRuns;
+    pub(super) fn new(time: Duration, cost: Cost, policy: Policy) -> TimeLimit {
+        let has_reserve = policy.method == Method::Statistical;
         TimeLimit {
             budget: Budget::of(time),
             cost,
             max_reserve: if has_reserve { time / MEASURING_PART } else { Duration::ZERO },
-            pruning_reserve: if policy.pruning.is_empty() { Duration::ZERO } else { time / PRUNING_PART },
-            has_free_run: policy.always_runs_once,
+            pruning_reserve: if policy.pruning().is_empty() { Duration::ZERO } else { time / PRUNING_PART },
+            has_free_run: policy.always_runs_once(),
             last_run: Duration::ZERO,
         }
     }

@@ -7,18 +7,6 @@ use grudge_checkers::verdict::Verdict;
 use grudge_reports::{CheckRecord, FailureClass};
 use grudge_testbed::finding::CheckId;
 
-/// What becomes of a failure whose run has left a check undecided that the test before it has decided.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum UndecidedRuns {
-    /// It does not count.
-    Discounted,
-    /// It counts if another failure of the same test has decided those checks. Runs that share the processors leave
-    /// checks undecided by chance.
-    PutDownToChance,
-    /// It counts.
-    Counted,
-}
-
 /// The checks that count for the verdict of a run, and are `unknown`.
 #[derive(Debug)]
 pub(crate) struct UndecidedChecks(Vec<UndecidedCheck>);

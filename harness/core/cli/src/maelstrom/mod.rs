@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
+use grudge_campaign::explore::Mechanism;
 use grudge_campaign::suite::shard::Shard;
 use grudge_linux::net::MAX_NODES;
 use grudge_testbed::console::exit::{Exit, Failure};
@@ -99,6 +100,15 @@ struct MaelstromSearch {
     /// Neither read nor write the corpus of earlier searches in the store
     #[arg(long, conflicts_with = "merge")]
     fresh: bool,
+    /// Time for shrinking and explaining; 0s for none [default: what is left, at least a third of the budget]
+    #[arg(long = "shrink-budget", value_name = "T", value_parser = explore::parse_time)]
+    shrink: Option<SignedDuration>,
+    /// Also run the scripts in these files, whose times may be multiples of the system's `election` and `ttl`
+    #[arg(long = "drill", value_name = "FILE")]
+    drills: Vec<PathBuf>,
+    /// Switch parts of the search off, to see what they contribute
+    #[arg(long, value_name = "PART,…", value_delimiter = ',')]
+    without: Vec<Mechanism>,
     #[command(flatten)]
     program: ProgramArgs,
 }
@@ -246,14 +256,14 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
 }
 
 fn run_search(
-    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs, fresh }: &MaelstromSearch,
+    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs, fresh, drills, without, shrink }: &MaelstromSearch,
 ) -> Result<Exit, Failure> {
     let options = program.options()?;
     explore::run(&ExploreArgs {
         budget: *budget,
         runs: None,
         until_failure: *until_failure,
-        shrink: None,
+        shrink: *shrink,
         real: *real,
         sim: false,
         programs: false,
@@ -261,7 +271,8 @@ fn run_search(
         merge: merge.clone(),
         jobs: *jobs,
         fresh: *fresh,
-        without: Vec::new(),
+        without: without.clone(),
+        drills: drills.clone(),
         spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),
         store: program.store.clone(),
         summary: None,

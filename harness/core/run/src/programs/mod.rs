@@ -120,22 +120,22 @@ pub fn watch(
 /// Simulates a test with the additions of a study, and ends early on request.
 ///
 /// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
-/// without them, and has no list.
+/// without them, and has no list. If it has shown a violation, only Ctrl-C ends that second run early.
 pub fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
-    let run = |records_functions| {
+    let run = |records_functions, stop: &Stop| {
         let change = |order| Order { records_functions, patience: study.patience, ..order };
         run_order(stop, spec, ExhibitFiles::with_test(spec), store, None, change)
     };
 
-    let first = run(study.records_functions);
+    let first = run(study.records_functions, stop);
     if !study.records_functions || first.as_ref().is_ok_and(|run| !may_have_noticed_breakpoints(run)) {
         return first;
     }
 
-    let second = run(false);
+    let second = if violation_of(&first).is_some() { run(false, &Stop::never()) } else { run(false, stop) };
     if let Some(reason) = violation_of(&first).filter(|_| violation_of(&second).is_none()) {
         let reason = grudge_reports::first_line(reason);
-        let repetition = if stop.requested() { "was cut short" } else { "has not failed" };
+        let repetition = if interrupt::requested() { "was cut short" } else { "has not failed" };
         tracing::warn!("a failure with breakpoints does not count, since its run without them {repetition}: {reason}");
     }
     second

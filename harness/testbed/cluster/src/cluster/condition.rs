@@ -30,9 +30,9 @@ pub enum Observation {
     Role(ObservedRole),
     /// A new TCP connection with another node.
     Connection,
-    /// A simulated node has sent a message of this kind.
+    /// A state machine, or a node of Maelstrom, has sent a message of this kind.
     Sent(String),
-    /// A simulated node has handled a message of this kind.
+    /// Such a node has got a message of this kind.
     Received(String),
     /// The history has got a row of this type for an operation with this `f` at the node.
     Operation(Kind, String),

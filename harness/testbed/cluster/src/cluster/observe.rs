@@ -1,4 +1,4 @@
-//! Waits until a node meets a condition, which its log or its role shows.
+//! Waits until a node meets a condition, which its log, its role or its messages show.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use grudge_clients::{Connect, Role};
+use grudge_router::{MessageEvent, Router};
 use tokio::time::sleep;
 
 use super::file_writes::FileWrites;
@@ -44,6 +45,32 @@ pub(crate) fn wait_for_condition(
         // Only the writer of the history sees these.
         Observation::Operation(..) => Box::pin(std::future::pending()),
     }
+}
+
+/// Waits until one of the nodes with these names sends or gets a message that meets the condition, and returns its name.
+pub(crate) fn wait_for_message(
+    condition: NodeCondition,
+    names: Vec<String>,
+    router: &Router,
+) -> BoxFuture<'static, String> {
+    let mut countdown = Countdown::new(condition);
+    let watched = names.clone();
+
+    let met = router.wait_for(Box::new(move |node, event, kind| {
+        let event = match event {
+            MessageEvent::Sent => NodeEventKind::Sent(kind.to_owned()),
+            MessageEvent::Received => NodeEventKind::Received(kind.to_owned()),
+        };
+        countdown.count(&watched[node], &event)
+    }));
+
+    Box::pin(async move {
+        match met.await {
+            Ok(node) => names[node].clone(),
+            // The router has ended with its run.
+            Err(_) => std::future::pending().await,
+        }
+    })
 }
 
 /// Reads the logs again after each of the `writes` of a simulated world, and otherwise at intervals.

@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use grudge_clients::{Connect, Role};
 use grudge_nodes_core::replica::NodeId;
-use grudge_system::{NamedRole, SecretMask, System};
+use grudge_system::{LeaderDiscovery, NamedRole, SecretMask, System};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -21,7 +21,7 @@ use super::maelstrom::Router;
 use super::node::{Crash, Node};
 use super::process::Crashes;
 use super::role_poll::{Answers, RolePoll};
-use super::{NodeCondition, leader_changes, observe, roles};
+use super::{NodeCondition, Observation, leader_changes, observe, roles};
 
 /// The time for which further leaders are waited for, once one has answered.
 const OTHER_LEADERS_TIMEOUT: Duration = Duration::from_millis(30);
@@ -81,10 +81,20 @@ impl NodeObserver {
     /// Starts counting how often a node becomes leader.
     #[must_use]
     pub fn leaders(&self) -> watch::Receiver<u64> {
+        if let Some(router) = self.traffic() {
+            return router.leader_changes();
+        }
+
         match self.events.is_empty() {
             true => leader_changes::of_answers(self.groups(), self.follow_roles()),
             false => leader_changes::of_events(&self.events),
         }
+    }
+
+    /// Returns the router whose traffic has to show the leader, since the nodes cannot be asked for it.
+    fn traffic(&self) -> Option<&Router> {
+        let can_ask = self.system.as_ref()?.clients().leaders() == LeaderDiscovery::Known;
+        self.router.as_ref().filter(|_| !can_ask)
     }
 
     /// Returns the nodes' latest answers to the question for their roles.
@@ -104,6 +114,12 @@ impl NodeObserver {
     /// Waits from now on until a node meets the condition, and returns its name.
     #[must_use]
     pub fn wait_for_condition(&self, condition: &NodeCondition) -> BoxFuture<'static, String> {
+        if let Some(router) = &self.router
+            && matches!(condition.what, Observation::Sent(_) | Observation::Received(_))
+        {
+            return observe::wait_for_message(condition.clone(), self.names(), router);
+        }
+
         let nodes = self.nodes.iter().cloned().zip(self.logs.iter().cloned());
         observe::wait_for_condition(condition.clone(), nodes, Arc::clone(&self.connect))
     }
@@ -131,6 +147,10 @@ impl NodeObserver {
     /// Asks these nodes for their roles, and returns those that lead. Of several, one may not know yet that it was
     /// deposed.
     pub async fn leading(&self, nodes: &[usize]) -> Vec<usize> {
+        if let Some(router) = self.traffic() {
+            return Vec::from_iter(router.leader().filter(|leader| nodes.contains(leader)));
+        }
+
         let leads = |node: usize| async move {
             let role = roles::roles(&[&self.nodes[node]], self.connect.as_ref()).await;
             (role == [Ok(Role::Leader)]).then_some(node)

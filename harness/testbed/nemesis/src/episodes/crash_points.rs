@@ -9,14 +9,14 @@
 //! and the crashed node come back for a while. At a frequent call, a node is also crashed while it catches up. Some
 //! attempts first hold the call for up to 300 ms, so that the node's other threads get ahead.
 //!
-//! After a full disk or a failed fsync, all nodes crash a little later. A frequent call is also made to fail at the
+//! After a full disk or a failed fsync, all nodes crash after a random delay. A frequent call is also made to fail at the
 //! followers, and to keep failing until that crash.
 
 use std::fmt;
 use std::time::Duration;
 
 use grudge_cluster::cluster::FileStop;
-use grudge_cluster::fault::{DiskDefect, DiskFault, Fault, FaultKind, Targets};
+use grudge_cluster::fault::{DiskDefect, DiskFault, Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 use grudge_linux::disk::{FileCall, FileEvent};
 use rand::seq::{IndexedRandom, SliceRandom};
 
@@ -99,13 +99,16 @@ pub enum Route<'a> {
     Approach(&'a Approach),
 }
 
-/// The two ways in which a node is hit at a call.
+/// The ways in which a node is hit at a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
     /// A node is chosen beforehand, and its other threads go on while its call is held for a moment.
     Lingering,
     /// The first node that makes the call crashes at once. Some calls are made in one role only.
     Sudden,
+    /// The clients go away at the call, and all nodes crash so much later. A system that may lose its latest writes
+    /// has to have saved them by then.
+    AfterLull(Duration),
 }
 
 /// Brings about the occasion on which nodes make a call, and crashes one that makes it.
@@ -133,6 +136,7 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &CrashPoint, mut way: WayToCa
         // `all` are those that still run. They stay down while the others elect a leader and serve.
         let rest = sketch.fault_on(outage, &Targets::All);
         sketch.push(Wait::AT_ONCE, rest, 3 * sketch.recovery());
+        sketch.end_after_progress();
 
         let longest_waits = sketch.steps.iter().map(|step| step.within.unwrap_or(MAX_STALL)).sum();
         sketch.steps[0].hold = Some(longest_waits);
@@ -192,12 +196,14 @@ fn mildest_crash(sketch: &Sketch<'_>) -> FaultKind {
 /// Lets a call fail. Later all nodes have to start from their disks.
 fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, form: ErrorForm) {
     let lasts = form == ErrorForm::Lasting;
-    let delay = 2 * sketch.recovery();
+
+    // What an error has left undone may be mended by the next chore, or become harmful only by that.
+    let delay = SHORT_DOWNTIME + sketch.time(sketch.recovery(), if lasts { 100 } else { 20 }, 300);
 
     // A full disk is the more common error, but spares the routine writes into blocks that a file has already.
     let trouble = match kind {
         FileCall::Fsync => DiskDefect::FsyncError,
-        _ if lasts => DiskDefect::WriteError,
+        _ if lasts || sketch.chance(50) => DiskDefect::WriteError,
         _ => DiskDefect::Full,
     };
     let (targets, hold) = match form {
@@ -219,9 +225,18 @@ fn crash(sketch: &mut Sketch<'_>, kind: FaultKind, call: Wait, way: WayToCall<'_
         Route::QuickRestart | Route::CatchUp | Route::Approach(_) => SHORT_DOWNTIME,
     };
 
-    if way.manner == Manner::Sudden {
-        let crash = sketch.fault_on(kind, &Targets::AtTrigger);
-        return sketch.push(call, crash, downtime);
+    match way.manner {
+        Manner::Sudden => {
+            let crash = sketch.fault_on(kind, &Targets::AtTrigger);
+            return sketch.push(call, crash, downtime);
+        }
+        Manner::AfterLull(lull) => {
+            sketch.push(call, PartitionFault(PartitionShape::AllFromClients).into(), lull + SHORT_DOWNTIME);
+
+            let crash = sketch.fault_on(kind, &Targets::All);
+            return sketch.push(Trigger::Previous(lull).into(), crash, downtime);
+        }
+        Manner::Lingering => {}
     }
 
     let stall = sketch.fault_on(FaultKind::Stall, &Targets::AtTrigger);

@@ -90,6 +90,13 @@ impl Cues {
         self.has(cue) && (!self.is_routine(cue) || cue.source() == Source::File)
     }
 
+    /// Returns the types of the messages that a healthy cluster seldom sends, such as those of an election.
+    pub(super) fn rare_messages(&self) -> Vec<&str> {
+        let rare = self.all().filter(|cue| !self.is_routine(cue));
+        rare.filter_map(|cue| if let Cue::Observed(Observation::Sent(kind)) = cue { Some(kind.as_str()) } else { None })
+            .collect()
+    }
+
     /// Draws a trigger that is likely to fire on an occasion, at that node or at any. `operations` are those of the
     /// test's workload.
     pub(super) fn draw(

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use grudge_cluster::cluster::maelstrom::{ANY_TYPE, MessageEffect};
 use grudge_cluster::fault::{
-    CLIENTS, ClockChange, ClockFault, Direction, DiskDefect, DiskFault, Fault, FaultKind, PacketFault, PartitionFault,
-    PartitionShape, Targets,
+    CLIENTS, ClockChange, ClockFault, Direction, DiskDefect, DiskFault, Fault, FaultKind, MessageFault, PacketFault,
+    PartitionFault, PartitionShape, Targets,
 };
+use grudge_system::LatencyDistribution;
 use jiff::SignedDuration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -39,14 +41,20 @@ pub(super) fn any_form(sketch: &mut Sketch<'_>, usual: Fault) -> Fault {
 /// Draws a fault that lets the cluster work, but slowly. Steps of a protocol that follow each other within
 /// microseconds then lie so far apart that another fault can come between them.
 pub(super) fn slowness(sketch: &mut Sketch<'_>) -> Option<Fault> {
-    let kinds = [FaultKind::Disk, FaultKind::Packets];
-    let is_possible = |kind: &FaultKind| sketch.has(*kind) && (*kind == FaultKind::Disk || sketch.palette.nodes > 1);
+    let kinds = [FaultKind::Disk, FaultKind::Packets, FaultKind::Messages];
+    let is_possible = |kind: &FaultKind| match kind {
+        FaultKind::Disk => sketch.has(*kind),
+        _ if sketch.palette.nodes == 1 => false,
+        FaultKind::Packets => sketch.has(*kind),
+        _ => sketch.palette.message_effects.is_some() && !sketch.has(FaultKind::Packets),
+    };
     let kinds: Vec<FaultKind> = kinds.into_iter().filter(is_possible).collect();
     let targets =
         sketch.targets(&[(Targets::All, 4), (Targets::Followers, 2), (Targets::One, 1), (Targets::Leader, 1)]);
 
     Some(match kinds.choose(sketch.rng)? {
         FaultKind::Disk => DiskFault { targets, trouble: DiskDefect::Slow(sketch.elections(5, 60).min(STALL)) }.into(),
+        FaultKind::Messages => late_messages(ANY_TYPE, sketch.elections(3, 20)).into(),
         _ => PacketFault { delay: sketch.elections(3, 20).min(STALL), ..PacketFault::none(targets) }.into(),
     })
 }
@@ -61,10 +69,15 @@ pub(super) fn stalled_disk(targets: Targets) -> Fault {
     DiskFault { targets, trouble: DiskDefect::Slow(STALL) }.into()
 }
 
-/// Returns the partition in which none of so many nodes hears a client.
-pub(super) fn cut_from_clients(nodes: usize) -> Fault {
-    let cuts = (1..=nodes).map(|id| (format!("n{id}"), BTreeSet::from([CLIENTS.to_owned()])));
-    PartitionFault(PartitionShape::Links(cuts.collect())).into()
+/// Returns a fault that delays the messages of a type, each by a random time with this mean.
+pub(super) fn late_messages(kind: &str, mean: Duration) -> MessageFault {
+    MessageFault {
+        kind: Some(kind.to_owned()),
+        spares_services: true,
+        by: SignedDuration::try_from(mean.min(STALL)).unwrap_or_default(),
+        distribution: LatencyDistribution::Exponential,
+        ..MessageFault::new(MessageEffect::Delay)
+    }
 }
 
 /// Draws a cut of a single link, or of the clients.

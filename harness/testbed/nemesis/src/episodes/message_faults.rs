@@ -7,7 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use grudge_cluster::cluster::maelstrom::MessageEffect;
-use grudge_cluster::fault::{MessageFault, Targets};
+use grudge_cluster::fault::MessageFault;
 use jiff::SignedDuration;
 use rand::RngExt;
 
@@ -32,7 +32,7 @@ pub(super) fn draw(sketch: &mut Sketch<'_>, point: &MessagePoint, occasion: Occa
     let by = SignedDuration::try_from(sketch.elections(20, 500).min(MAX_DELAY)).unwrap_or_default();
 
     let MessagePoint { kind, effect } = point.clone();
-    let fault = MessageFault { targets: Targets::All, effect, kind: Some(kind), spares_services: true, count, by };
+    let fault = MessageFault { kind: Some(kind), spares_services: true, count, by, ..MessageFault::new(effect) };
     patterns::during(sketch, fault.into(), |sketch| patterns::draw_for(sketch, occasion));
 
     // The messages of a node that comes back are sent only after the last fault.

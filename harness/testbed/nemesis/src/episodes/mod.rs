@@ -7,12 +7,12 @@
 mod approach;
 mod crash_points;
 pub mod cues;
-mod drills;
 mod forms;
 mod message_faults;
 mod patterns;
 mod relay;
 mod sketch;
+mod storm;
 mod unmeasured;
 
 use std::time::Duration;
@@ -20,7 +20,7 @@ use std::time::Duration;
 pub use approach::{Approach, episode_at};
 pub use crash_points::{Accident, CrashPoint, ErrorForm, Manner, Route, WayToCall};
 use cues::{Cue, Cues, Occasion};
-pub use drills::{Drill, DrillAim};
+use grudge_cluster::cluster::maelstrom::MessageEffect;
 use grudge_cluster::fault::targets::KnownRoles;
 use grudge_cluster::fault::{BackendKind, FaultKind};
 pub use message_faults::MessagePoint;
@@ -55,7 +55,9 @@ impl TimeScale {
         self.election + self.restart
     }
 
-    fn rounded(self) -> TimeScale {
+    /// Returns it in times that people can read.
+    #[must_use]
+    pub fn rounded(self) -> TimeScale {
         TimeScale { election: rounded(self.election), restart: rounded(self.restart), ..self }
     }
 }
@@ -98,6 +100,8 @@ pub struct Palette<'a> {
     pub faults: &'a [FaultSelector],
     /// Set if a partition may cut off the clients. That needs no second node, unlike the partitions among `faults`.
     pub may_cut_clients: bool,
+    /// What may happen to single messages; none if the world does not see them. They may then take time in any case.
+    pub message_effects: Option<&'a [MessageEffect]>,
     pub nodes: usize,
     pub roles: KnownRoles,
     pub backend: BackendKind,
@@ -123,10 +127,10 @@ impl Palette<'_> {
         sketch.into_steps()
     }
 
-    /// Draws the script of a drill. It is empty if the palette lacks the faults or the nodes for it.
-    pub fn drill(self, drill: Drill, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let mut sketch = Sketch::new(Palette { scale: self.scale.rounded(), ..self }, rng);
-        drill.draw(&mut sketch);
+    /// Draws the script of a storm of this length.
+    pub fn storm(self, length: Duration, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut sketch = Sketch::new(self, rng);
+        storm::draw(&mut sketch, length);
         sketch.into_steps()
     }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use grudge_cluster::fault::{Fault, FaultKind, Targets};
+use grudge_cluster::fault::{Fault, FaultKind, PartitionFault, PartitionShape, Targets};
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 
@@ -238,7 +238,7 @@ fn lull(sketch: &mut Sketch<'_>) {
 
     let quiet = sketch.time(sketch.palette.scale.ttl, 60, 200);
     let cut = sketch.steps.len();
-    sketch.push(moment, forms::cut_from_clients(sketch.palette.nodes), quiet + 3 * sketch.recovery());
+    sketch.push(moment, PartitionFault(PartitionShape::AllFromClients).into(), quiet + 3 * sketch.recovery());
 
     let mut moment = Trigger::Previous(quiet).into();
     if has_procedures && !procedure_is_first && sketch.chance(80) {

@@ -14,7 +14,7 @@ use super::cues::Occasion;
 use super::sketch::{Sketch, Wait, occasion_after};
 use super::{Approach, Tempo};
 
-/// Draws a relay of two to five legs.
+/// Draws a relay of two to five hops.
 pub(super) fn relay(sketch: &mut Sketch<'_>) {
     // Defects that need the same kind of fault several times would hardly get it from independent choices.
     let kind = sketch.outage_kind(&Targets::One).filter(|_| sketch.chance(60));
@@ -25,8 +25,8 @@ pub(super) fn relay(sketch: &mut Sketch<'_>) {
 
     // Nothing is to be waited for after the loss of a follower, but the others get ahead of it.
     let moment = if targets == Targets::Leader { next_moment(sketch) } else { sketch.progress() };
-    let legs = sketch.rng.random_range(1..=4);
-    run_legs(sketch, vec![away], moment, kind, legs);
+    let hops = sketch.rng.random_range(1..=4);
+    run_hops(sketch, vec![away], moment, kind, hops);
 }
 
 /// Takes the steps of an approach, and goes on as a relay at its moment.
@@ -34,13 +34,13 @@ pub(super) fn break_in(sketch: &mut Sketch<'_>, approach: &Approach) {
     sketch.steps.clone_from(&approach.steps);
 
     let moment = sketch.end_of(approach);
-    let legs = if sketch.chance(60) { 1 } else { 2 };
-    run_legs(sketch, approach.in_force.clone(), moment, None, legs);
+    let hops = if sketch.chance(60) { 1 } else { 2 };
+    run_hops(sketch, approach.in_force.clone(), moment, None, hops);
 }
 
-/// Adds legs from a moment on. `away` has the steps whose faults are in force then.
-fn run_legs(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kind: Option<FaultKind>, legs: u32) {
-    for leg in 1..=legs {
+/// Adds hops from a moment on. `away` has the steps whose faults are in force then.
+fn run_hops(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kind: Option<FaultKind>, hops: u32) {
+    for hop in 1..=hops {
         let next = hand_over(sketch, moment, kind);
         for earlier in std::mem::replace(&mut away, vec![next]) {
             if sketch.chance(80) {
@@ -49,7 +49,7 @@ fn run_legs(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kin
             }
         }
 
-        if leg == legs {
+        if hop == hops {
             let is_slow = sketch.palette.tempo == Tempo::Slow;
             let hold = if is_slow { sketch.long() } else { sketch.time(sketch.recovery(), 100, 220) };
             sketch.steps[next].hold = Some(hold);
@@ -59,7 +59,7 @@ fn run_legs(sketch: &mut Sketch<'_>, mut away: Vec<usize>, mut moment: Wait, kin
     }
 }
 
-/// Draws the moment of the next leg: when clients are served again, in the middle of that work, in the return of a
+/// Draws the moment of the next hop: when clients are served again, in the middle of that work, in the return of a
 /// node, or in the election.
 fn next_moment(sketch: &mut Sketch<'_>) -> Wait {
     let returning = sketch.steps.iter().rev().skip(1).find(|step| step.until.is_some());

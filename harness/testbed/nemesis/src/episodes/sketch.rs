@@ -29,6 +29,9 @@ const OUTAGES: [(FaultKind, Weight); 7] = [
 /// The time for which a node stays down if only its start matters.
 pub(super) const SHORT_DOWNTIME: Duration = Duration::from_millis(100);
 
+/// So many successful operations include some writes.
+const ENOUGH_OPERATIONS: u64 = 10;
+
 /// The trigger of a step, with its time limit.
 pub(super) struct Wait {
     when: Trigger,
@@ -204,6 +207,13 @@ impl<'a> Sketch<'a> {
         last.anyway |= last.until.is_some();
     }
 
+    /// Lets the last fault end once the clients have got some work done without its nodes, if that comes before its time.
+    pub(super) fn end_after_progress(&mut self) {
+        let last = self.steps.last_mut().expect("an episode opens with a fault");
+        last.until = Some(Trigger::Acknowledged { nth: ENOUGH_OPERATIONS, then: Duration::ZERO });
+        last.anyway = true;
+    }
+
     /// Lets the fault of an earlier step end so long after the last one begins, if that comes before its time.
     pub(super) fn end_with_last_step(&mut self, index: usize, then: Duration) {
         let nth = (self.steps.len() - 1 - index) as u64;
@@ -239,11 +249,6 @@ impl<'a> Sketch<'a> {
     /// Returns true if faults of this kind may hit any targets.
     pub(super) fn has(&self, kind: FaultKind) -> bool {
         self.palette.faults.contains(&FaultSelector::Any(kind))
-    }
-
-    /// Returns the kind of crash that loses the most, if the palette has any.
-    pub(super) fn hardest_crash(&self) -> Option<FaultKind> {
-        [FaultKind::Power, FaultKind::Kill].into_iter().find(|kind| self.has(*kind))
     }
 
     /// Draws a kind of fault that can take these nodes out of the cluster, if the palette has one.
@@ -294,12 +299,6 @@ impl<'a> Sketch<'a> {
     /// Returns the faults of the palette that an operator performs on purpose.
     pub(super) fn procedures(&self) -> Vec<&'a FaultSelector> {
         self.palette.faults.iter().filter(|selector| is_procedure(selector.kind())).collect()
-    }
-
-    /// Draws a fault for each action of the palette.
-    pub(super) fn actions(&mut self) -> Vec<Fault> {
-        let actions = self.palette.faults.iter().filter(|selector| selector.kind() == FaultKind::Action);
-        actions.map(|action| self.fault_of(action)).collect()
     }
 
     /// Draws any fault of the palette, in any of its forms.

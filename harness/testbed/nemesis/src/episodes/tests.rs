@@ -1,5 +1,5 @@
 use grudge_cluster::cluster::{Observation, ObservedRole};
-use grudge_cluster::fault::FaultKind;
+use grudge_cluster::fault::{Fault, FaultKind};
 use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use grudge_nodes_core::kind::ReplicaKind;
 use grudge_nodes_core::replica::failpoint::Failpoint;
@@ -20,6 +20,7 @@ fn palette<'a>(faults: &'a [FaultSelector], nodes: usize, backend: BackendKind, 
         operations: &[],
         faults,
         may_cut_clients: backend == BackendKind::Processes,
+        message_effects: None,
         nodes,
         roles: KnownRoles { leader: true, lock_holder: false, nodes: 5 },
         backend,
@@ -104,7 +105,11 @@ fn a_call_fails_at_the_end_of_the_faults_that_have_once_led_to_it() {
     let palette = palette(&faults, 3, BackendKind::Processes, &cues);
     let mut rng = ChaCha8Rng::seed_from_u64(1);
 
-    let earlier = palette.drill(Drill::CatchUp, &mut rng)[..2].to_vec();
+    let kill = |targets| FaultKind::Kill.on(targets, &mut ChaCha8Rng::seed_from_u64(1)).expect("a fault");
+    let earlier = vec![
+        Step::new(Trigger::Calm(SCALE.election), kill("one"), SCALE.ttl),
+        Step::new(Trigger::Previous(SCALE.election), kill("all"), SCALE.restart),
+    ];
     let cue = Cue::File(FileCall::Fsync, "snapshot".to_owned());
     let approach = Approach { steps: earlier.clone(), in_force: Vec::new(), cue, nth: 1, wait: SCALE.election };
 
@@ -175,52 +180,45 @@ fn each_order_of_magnitude_is_drawn_about_as_often() {
     assert!(counts.iter().all(|count| (900..1_100).contains(count)), "{counts:?}");
 }
 
-fn kinds_in(drill: Drill, kinds: &[FaultKind], nodes: usize) -> Vec<FaultKind> {
-    let faults: Vec<_> = kinds.iter().copied().map(FaultSelector::Any).collect();
+/// Returns storms of ten seconds with their seeds.
+fn storms(palette: Palette<'_>) -> impl Iterator<Item = (u64, Vec<Step>)> {
+    (0..100).map(move |seed| (seed, palette.storm(Duration::from_secs(10), &mut ChaCha8Rng::seed_from_u64(seed))))
+}
+
+#[test]
+fn every_step_of_a_storm_is_valid() {
+    for backend in [BackendKind::Simulation, BackendKind::Processes] {
+        let faults = FaultSelector::all(backend, None);
+        for nodes in 2..=5 {
+            let names: Vec<String> = (1..=nodes).map(|id| format!("n{id}")).collect();
+            for (seed, storm) in storms(palette(&faults, nodes, backend, &Cues::default())) {
+                let checked = storm.iter().try_for_each(|step| step.check(backend, Some(ReplicaKind::Raft), &names));
+                assert_eq!(checked, Ok(()), "seed {seed}, {nodes} nodes");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_storm_slows_the_network_to_its_end_and_never_waits_for_a_calm() {
+    let faults = FaultSelector::all(BackendKind::Processes, None);
+    for (seed, storm) in storms(palette(&faults, 3, BackendKind::Processes, &Cues::default())) {
+        assert_eq!((storm[0].fault.kind(), storm[0].hold), (FaultKind::Packets, None), "seed {seed}");
+        assert_eq!(split(&storm).count(), 1, "seed {seed}: {storm:?}");
+    }
+}
+
+#[test]
+fn a_storm_only_delays_messages_unless_more_is_allowed() {
+    let faults = [FaultSelector::Any(FaultKind::Partition)];
     let cues = Cues::default();
-    let palette = palette(&faults, nodes, BackendKind::Processes, &cues);
-    palette.drill(drill, &mut ChaCha8Rng::seed_from_u64(1)).iter().map(|step| step.fault.kind()).collect()
-}
+    let palette = palette(&faults, 3, BackendKind::Processes, &cues);
 
-#[test]
-fn the_leader_meets_only_the_outages_of_the_palette() {
-    let kinds = kinds_in(Drill::LeaderOutages, &[FaultKind::Kill, FaultKind::Pause, FaultKind::Clock], 3);
-    assert_eq!(kinds, [FaultKind::Kill, FaultKind::Pause, FaultKind::Pause]);
-}
-
-#[test]
-fn a_single_node_gets_no_outages_of_a_leader() {
-    assert_eq!(kinds_in(Drill::LeaderOutages, &[FaultKind::Kill, FaultKind::Pause], 1), []);
-}
-
-#[test]
-fn an_idle_cluster_gets_the_hardest_crash_of_the_palette() {
-    assert_eq!(kinds_in(Drill::IdleCrashes, &FaultKind::CRASHES, 1), [FaultKind::Partition, FaultKind::Power]);
-    assert_eq!(kinds_in(Drill::IdleCrashes, &[FaultKind::Kill], 1), [FaultKind::Partition, FaultKind::Kill]);
-    assert_eq!(kinds_in(Drill::IdleCrashes, &[FaultKind::Pause], 1), []);
-}
-
-#[test]
-fn a_busy_cluster_gets_the_hardest_crash_of_the_palette() {
-    assert_eq!(kinds_in(Drill::BusyCrashes, &FaultKind::CRASHES, 1), [FaultKind::Power; 5]);
-    assert_eq!(kinds_in(Drill::BusyCrashes, &[FaultKind::Pause], 1), []);
-}
-
-#[test]
-fn a_deposition_needs_partitions_and_a_majority_without_the_leader() {
-    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Partition], 3), [FaultKind::Partition; 6]);
-    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Partition], 2), []);
-    assert_eq!(kinds_in(Drill::Depositions, &[FaultKind::Kill], 3), []);
-}
-
-#[test]
-fn a_succession_needs_a_majority_without_two_nodes() {
-    assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 5), [FaultKind::Kill; 3]);
-    assert_eq!(kinds_in(Drill::Succession, &[FaultKind::Kill], 4), []);
-}
-
-#[test]
-fn each_service_is_paused_and_loses_its_answers() {
-    let outages = [FaultKind::Pause, FaultKind::Partition, FaultKind::Reset];
-    assert_eq!(kinds_in(Drill::ServiceOutages, &outages, 2), outages.repeat(2));
+    for (seed, storm) in storms(Palette { message_effects: Some(&[]), ..palette }) {
+        let is_allowed = |step: &Step| match &step.fault {
+            Fault::Messages(fault) => fault.effect == MessageEffect::Delay,
+            other => other.kind() == FaultKind::Partition,
+        };
+        assert!(storm.iter().all(is_allowed), "seed {seed}: {storm:?}");
+    }
 }

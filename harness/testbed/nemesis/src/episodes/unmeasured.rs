@@ -59,6 +59,7 @@ impl UnmeasuredEpisodes {
             operations: &[],
             faults: &self.faults,
             may_cut_clients: false,
+            message_effects: None,
             nodes,
             roles,
             // A test has the same plan on every backend, and the simulator has the fewest forms of faults.

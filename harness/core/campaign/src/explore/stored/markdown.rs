@@ -25,6 +25,11 @@ impl StoredSearch {
             blocks.push(list(record.explanation()));
         }
 
+        if let Some(matrix) = self.outages() {
+            blocks.push(format!("### Outages\n\n{}.", prose(&matrix.headline())));
+            blocks.push(fenced("text", &plain(&matrix.lines().join("\n"))));
+        }
+
         let gaps = self.record.outlook.gaps().into_iter().map(|(title, all)| format!("{title}: {}", names(all)));
         blocks.push(format!("### What was tried\n\n{}. It had {}.", capitalized(&self.circumstances()), self.effort()));
         blocks.push(list(self.record.notes.iter().cloned().chain(gaps).collect()));

@@ -7,6 +7,7 @@ mod markdown;
 mod page;
 mod screen;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -20,8 +21,10 @@ use jiff::Timestamp;
 use serde::Deserialize;
 
 use super::coverage::{Coverage, Outlook};
+use super::scheduler::SourceTally;
+use super::sources::checklist::PointReport;
+use super::sources::outages::OutageMatrix;
 use super::summary;
-use super::tour::PointReport;
 use crate::suite::shard::Shard;
 
 /// A search that has ended.
@@ -49,7 +52,11 @@ struct SearchRecord {
     defects: Vec<DefectRecord>,
     coverage: Coverage,
     outlook: Outlook,
+    #[serde(default)]
+    sources: BTreeMap<String, SourceTally>,
+    outages: Option<OutageMatrix>,
     crash_points: Option<PointReport>,
+    first_starts: Option<PointReport>,
     message_faults: Option<PointReport>,
 }
 
@@ -65,6 +72,7 @@ struct DefectRecord {
 struct SignRecord {
     symptoms: Vec<SymptomRecord>,
     workload: String,
+    source: Option<String>,
     runs: u64,
     run: PathBuf,
 }
@@ -167,6 +175,11 @@ impl StoredSearch {
         let place = if *simulated { "in simulation" } else { "on real processes" };
         let shard = shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
         format!("{place}: {} in {seconds:.0} s, seed {seed}{shard}", counted(coverage.drawn_runs(), "run"))
+    }
+
+    /// Returns its outage matrix, if it has tried any outage.
+    fn outages(&self) -> Option<&OutageMatrix> {
+        self.record.outages.as_ref().filter(|matrix| !matrix.is_untried())
     }
 
     /// Says how much it has tried.

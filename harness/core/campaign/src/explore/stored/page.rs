@@ -14,7 +14,8 @@ use grudge_testbed::store::RunFolder;
 use maud::{Markup, html};
 
 use super::super::functions::NEVER_ENTERED;
-use super::super::tour::PointReport;
+use super::super::sources::checklist::PointReport;
+use super::super::sources::outages::Outcome;
 use super::{NextCommand, SearchRecord, ShownDefect, StoredSearch};
 
 /// The most names of one list, and the most characters of a small test.
@@ -39,6 +40,7 @@ impl StoredSearch {
                 label: "Defects",
                 content: html! { @for defect in self.defects() { (self.defect(&defect)) } },
             },
+            LinkedPart { label: "Outages", content: self.outage_matrix() },
             LinkedPart { label: "Tried", content: self.tried() },
             LinkedPart { label: "Coverage", content: self.growth() },
             LinkedPart { label: "Never reached", content: self.never_reached() },
@@ -77,11 +79,12 @@ impl StoredSearch {
                 (self.bug_report(defect))
                 details {
                     summary { "It has shown in " (counted(record.runs(), "run")) }
-                    (table(&["finding", "workload", "runs", "the first"], html! {
+                    (table(&["finding", "workload", "source", "runs", "the first"], html! {
                         @for sign in &record.signs {
                             tr {
                                 td { @for symptom in &sign.symptoms { code { (plain(symptom.name())) } br; } }
                                 td { (sign.workload) }
+                                td { (plain(sign.source.as_deref().unwrap_or_default())) }
                                 td.number { (sign.runs) }
                                 td { (run_link(&self.inside(&sign.run), "report")) }
                             }
@@ -120,12 +123,65 @@ impl StoredSearch {
         }
     }
 
+    fn outage_matrix(&self) -> Markup {
+        let Some(matrix) = self.outages() else { return Markup::default() };
+
+        let lengths = matrix.lengths();
+        let columns: Vec<(&str, u64)> = matrix
+            .targets()
+            .into_iter()
+            .flat_map(|target| lengths.iter().map(move |seconds| (target, *seconds)))
+            .collect();
+
+        let titles: Vec<String> =
+            columns.iter().map(|(target, seconds)| plain(&format!("{target}, {seconds} s")).to_string()).collect();
+        let titles: Vec<&str> = ["fault"].into_iter().chain(titles.iter().map(String::as_str)).collect();
+
+        html! {
+            section {
+                h2 { "Outages" }
+                p { (sentence(&matrix.headline())) "." }
+                (table(&titles, html! {
+                    @for fault in matrix.faults() {
+                        tr {
+                            td { (plain(fault)) }
+                            @for (target, seconds) in &columns { td { (outage(matrix.outcome(fault, target, *seconds))) } }
+                        }
+                    }
+                }))
+                (folded_list("Outages that have failed or have no verdict", &matrix.details()))
+            }
+        }
+    }
+
+    fn sources(&self) -> Markup {
+        if self.record.sources.is_empty() {
+            return Markup::default();
+        }
+
+        table(
+            &["source of tests", "runs", "seconds", "runs with new sites", "findings"],
+            html! {
+                @for (name, tally) in &self.record.sources {
+                    tr {
+                        td { (plain(name)) }
+                        td.number { (tally.runs) }
+                        td.number { (format!("{:.0}", tally.seconds)) }
+                        td.number { (tally.runs_with_news) }
+                        td.number { (tally.findings) }
+                    }
+                }
+            },
+        )
+    }
+
     fn tried(&self) -> Markup {
         let coverage = &self.record.coverage;
         html! {
             section {
                 h2 { "What was tried" }
                 p { (self.effort()) "." }
+                (self.sources())
                 dl {
                     (counts("faults", &coverage.faults))
                     (counts("runs by workload", &coverage.workloads))
@@ -209,9 +265,24 @@ impl StoredSearch {
 
     /// Returns the kinds of points that it has gone through one by one, with their titles.
     fn points(&self) -> impl Iterator<Item = (&'static str, &PointReport)> {
-        let SearchRecord { crash_points, message_faults, .. } = &self.record;
-        let all = [("crash points", crash_points), ("faults of messages", message_faults)];
+        let SearchRecord { crash_points, first_starts, message_faults, .. } = &self.record;
+        let all = [
+            ("crash points", crash_points),
+            ("crash points of the first start", first_starts),
+            ("faults of messages", message_faults),
+        ];
         all.into_iter().filter_map(|(title, points)| Some((title, points.as_ref()?)))
+    }
+}
+
+/// Renders a cell of the outage matrix, which is empty if there is no such outage.
+fn outage(outcome: Option<&Outcome>) -> Markup {
+    match outcome {
+        Some(Outcome::Valid) => badge("valid"),
+        Some(Outcome::Invalid { .. }) => badge("invalid"),
+        Some(Outcome::Unknown { .. }) => badge("unknown"),
+        Some(Outcome::NotTried) => html! { span.quiet { "not tried" } },
+        None => Markup::default(),
     }
 }
 

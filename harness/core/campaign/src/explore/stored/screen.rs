@@ -26,6 +26,11 @@ impl StoredSearch {
             lines.extend(self.details(&defect).iter().map(|line| escaped(line)));
         }
 
+        if let Some(matrix) = self.outages() {
+            lines.extend([String::new(), format!("outages: {}", matrix.headline())]);
+            lines.extend(matrix.lines().iter().map(|line| escaped(&format!("  {line}"))));
+        }
+
         lines.push(String::new());
         lines.extend(self.limits().iter().map(|line| escaped(line)));
         lines.push(format!("report: {}\n", escaped(&store::relative(&self.page_file()))));

@@ -9,9 +9,11 @@ use grudge_nodes::runtime::sim::{
     ClockId, Crash, Death, DirectedLink, DiskFaults, DurationRange, Jump, MessageFilter, Mistreatment, Packets,
     SimOptions, World,
 };
-use grudge_testbed::cluster::maelstrom::{MessageEffect, MessageRule};
+use grudge_testbed::cluster::maelstrom::{MessageEffect, MessageRule, Rule};
 use grudge_testbed::fault::ClockChange;
 use grudge_testbed::fault::simulation::{LinkFaults, NodeFaults, Outage, WrongClocks};
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
 
 /// Gives a node the wanted state. `clocks` is the state that its clocks have had until now.
 pub(super) fn set_node<R: Replica>(world: &mut World<R>, node: NodeId, clocks: WrongClocks, wanted: &NodeFaults) {
@@ -78,16 +80,18 @@ pub(super) fn set_links<R: Replica>(world: &mut World<R>, before: &LinkFaults, w
         }
     }
 
-    world.filter_messages((!wanted.messages.is_empty()).then(|| message_filter(wanted.messages.clone())));
+    let seed = world.now().as_nanos() as u64;
+    world.filter_messages((!wanted.messages.is_empty()).then(|| message_filter(wanted.messages.clone(), seed)));
 }
 
-fn message_filter(rules: Vec<MessageRule>) -> MessageFilter {
+fn message_filter(rules: Vec<MessageRule>, seed: u64) -> MessageFilter {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
     Box::new(move |sender, kind| {
-        let rule = rules.iter().find(|rule| rule.hit(index(sender), kind, true))?;
-        Some(match rule.effect {
+        let hit = rules.iter().find_map(|rule| rule.apply(index(sender), kind, true, &mut rng))?;
+        Some(match hit.effect {
             MessageEffect::Drop => Mistreatment::Drop,
-            MessageEffect::Delay => Mistreatment::Delay(rule.delay),
-            MessageEffect::Duplicate => Mistreatment::Duplicate(rule.delay),
+            MessageEffect::Delay => Mistreatment::Delay(hit.delay),
+            MessageEffect::Duplicate => Mistreatment::Duplicate(hit.delay),
         })
     })
 }

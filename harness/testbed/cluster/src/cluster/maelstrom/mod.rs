@@ -4,7 +4,6 @@ mod loopback;
 mod rule;
 
 pub(super) use grudge_router::NodePipes;
-pub use grudge_router::{MessageEffect, NetworkReport, Router};
+pub use grudge_router::{MessageEffect, NetworkReport, Passage, Router, Rule, Traffic};
 pub(super) use loopback::ReservedPorts;
-pub(crate) use rule::ANY_TYPE;
-pub use rule::MessageRule;
+pub use rule::{ANY_TYPE, MessageRule};

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use grudge_router::{MessageEffect, Mistreatment, Rule};
+use grudge_system::LatencyDistribution;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 
 /// The type that stands for all messages between nodes.
-pub(crate) const ANY_TYPE: &str = "*";
+pub const ANY_TYPE: &str = "*";
 
 #[derive(Clone)]
 pub struct MessageRule {
@@ -18,27 +21,27 @@ pub struct MessageRule {
     pub effect: MessageEffect,
     /// The delay of a late or second message.
     pub delay: Duration,
+    pub distribution: LatencyDistribution,
+    /// The percentage of the messages that it hits; all if absent.
+    pub share: Option<u8>,
     /// The most messages that it hits.
     pub limit: u64,
     /// The number of messages that it has hit.
     pub hits: watch::Sender<u64>,
 }
 
-impl MessageRule {
-    /// Returns true if it hits a message of this type and node, and counts that.
-    pub fn hit(&self, node: usize, kind: &str, is_between_nodes: bool) -> bool {
+impl Rule for MessageRule {
+    fn apply(&self, node: usize, kind: &str, is_between_nodes: bool, rng: &mut ChaCha8Rng) -> Option<Mistreatment> {
         let has_type = self.kind == kind || self.kind == ANY_TYPE;
         let fits = has_type && self.nodes.contains(&node) && (is_between_nodes || !self.spares_services);
-        fits && self.hits.send_if_modified(|hits| {
-            let is_left = *hits < self.limit;
-            *hits += u64::from(is_left);
-            is_left
-        })
-    }
-}
+        let is_chosen = fits && self.share.is_none_or(|percent| rng.random_ratio(percent.into(), 100));
 
-impl Rule for MessageRule {
-    fn apply(&self, node: usize, kind: &str, is_between_nodes: bool) -> Option<Mistreatment> {
-        self.hit(node, kind, is_between_nodes).then_some(Mistreatment { effect: self.effect, delay: self.delay })
+        let is_hit = is_chosen
+            && self.hits.send_if_modified(|hits| {
+                let is_left = *hits < self.limit;
+                *hits += u64::from(is_left);
+                is_left
+            });
+        is_hit.then(|| Mistreatment { effect: self.effect, delay: self.distribution.draw(self.delay, rng) })
     }
 }

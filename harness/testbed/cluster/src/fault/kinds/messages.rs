@@ -5,7 +5,7 @@ use std::fmt;
 use async_trait::async_trait;
 use clap::ValueEnum;
 use grudge_console::names::value_name;
-use grudge_system::System;
+use grudge_system::{LatencyDistribution, System};
 use jiff::SignedDuration;
 use jiff::fmt::serde::duration::friendly::compact;
 use rand::RngExt;
@@ -44,6 +44,12 @@ pub struct MessageFault {
     /// The delay of a late or second message; 1 s if absent.
     #[serde(default = "default_delay", serialize_with = "compact::required")]
     pub by: SignedDuration,
+    /// The distribution of that delay, of which `by` is the mean; `constant` if absent.
+    #[serde(default, skip_serializing_if = "LatencyDistribution::is_constant")]
+    pub distribution: LatencyDistribution,
+    /// The percentage of these messages that are hit, each by chance; all are if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<u8>,
 }
 
 const NO_TYPES: &str =
@@ -83,8 +89,7 @@ impl Definition for MessageFault {
     /// Draws no duplicates, since Maelstrom makes none, and a program need not expect them.
     fn draw(targets: Targets, rng: &mut ChaCha8Rng) -> MessageFault {
         let effect = if rng.random() { MessageEffect::Drop } else { MessageEffect::Delay };
-        MessageFault { targets, effect, kind: None, spares_services: false, count: None, by: default_delay() }
-            .redraw(rng)
+        MessageFault { targets, ..MessageFault::new(effect) }.redraw(rng)
     }
 
     /// Reads an effect, and after further colons a type and targets: `drop:gossip:n1`.
@@ -95,7 +100,7 @@ impl Definition for MessageFault {
 
         let kind = parts.next().filter(|kind| !kind.is_empty()).map(str::to_owned);
         let targets = parts.next().map_or(Ok(all()), Selector::parse)?;
-        Ok(MessageFault { targets, effect, kind, spares_services: false, count: None, by: default_delay() }.redraw(rng))
+        Ok(MessageFault { targets, kind, ..MessageFault::new(effect) }.redraw(rng))
     }
 
     fn selection(&self) -> String {
@@ -114,6 +119,10 @@ impl Definition for MessageFault {
     }
 
     fn check(&self) -> Result<(), &'static str> {
+        if self.share.is_some_and(|percent| !(1..=100).contains(&percent)) {
+            return Err("`share` is a percentage from 1 to 100");
+        }
+
         let is_in_range = self.by.is_positive() && self.by.unsigned_abs() <= MAX_DELAY;
         if is_in_range && self.count != Some(0) {
             Ok(())
@@ -134,11 +143,18 @@ impl Definition for MessageFault {
         if let Some(count) = self.count {
             write!(f, " {count}")?;
         }
+        if let Some(percent) = self.share {
+            write!(f, " {percent}% of")?;
+        }
         if let Some(kind) = &self.kind {
             write!(f, " `{kind}`")?;
         }
 
-        if self.effect == MessageEffect::Drop { Ok(()) } else { write!(f, " by {:#}", self.by) }
+        match self.effect {
+            MessageEffect::Drop => Ok(()),
+            _ if self.distribution.is_constant() => write!(f, " by {:#}", self.by),
+            _ => write!(f, " by {:#} on average", self.by),
+        }
     }
 
     async fn inject(&self, hit: &Resolved, site: &mut Site<'_>) -> Injection {
@@ -176,6 +192,20 @@ impl MessageRule {
 }
 
 impl MessageFault {
+    /// Creates a fault of all nodes that hits every message of a random type.
+    pub fn new(effect: MessageEffect) -> MessageFault {
+        MessageFault {
+            targets: all(),
+            effect,
+            kind: None,
+            spares_services: false,
+            count: None,
+            by: default_delay(),
+            distribution: LatencyDistribution::Constant,
+            share: None,
+        }
+    }
+
     /// Returns its rule for these targets. Without a type, that hits all messages between nodes.
     pub fn rule(&self, hit: &Resolved) -> MessageRule {
         MessageRule {
@@ -184,6 +214,8 @@ impl MessageFault {
             spares_services: self.spares_services || self.kind.as_deref().is_none_or(|kind| kind == ANY_TYPE),
             effect: self.effect,
             delay: self.by.unsigned_abs(),
+            distribution: self.distribution,
+            share: self.share,
             limit: self.count.unwrap_or(u64::MAX),
             hits: watch::Sender::new(0),
         }
@@ -223,13 +255,33 @@ impl ActiveFault for ActiveRule {
 
 #[cfg(test)]
 mod tests {
+    use grudge_router::Rule;
+    use rand::SeedableRng;
+
     use super::*;
+
+    fn rule(keys: &str) -> MessageRule {
+        let fault: MessageFault = toml::from_str(&format!("effect = 'delay'\n{keys}")).expect("a fault");
+        fault.rule(&Resolved::Nodes(vec![0]))
+    }
 
     /// Returns whether a fault hits a `write` of the first node to a peer, and one to a service.
     fn hits_of(keys: &str) -> [bool; 2] {
-        let fault: MessageFault = toml::from_str(&format!("effect = 'drop'\n{keys}")).expect("a fault");
-        let rule = fault.rule(&Resolved::Nodes(vec![0]));
-        [true, false].map(|is_between_nodes| rule.hit(0, "write", is_between_nodes))
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        [true, false].map(|is_between_nodes| rule(keys).apply(0, "write", is_between_nodes, &mut rng).is_some())
+    }
+
+    #[test]
+    fn a_share_of_the_messages_gets_delays_with_the_given_mean() {
+        let rule = rule("share = 20\nby = '100ms'\ndistribution = 'exponential'");
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+
+        let hits = (0..10_000).filter_map(|_| rule.apply(0, "write", true, &mut rng));
+        let delays: Vec<u128> = hits.map(|hit| hit.delay.as_millis()).collect();
+        let mean = delays.iter().sum::<u128>() / delays.len() as u128;
+
+        assert!((1_800..2_200).contains(&delays.len()) && (90..110).contains(&mean), "{} of {mean} ms", delays.len());
+        assert!(delays.iter().any(|delay| *delay > 400));
     }
 
     #[test]

@@ -64,8 +64,12 @@ impl Definition for WipeFault {
             return Injection::partial(wiped, Err(error));
         }
 
-        // A node may refuse to come back without its data, which is no defect.
-        for node in hit.nodes() {
+        // A node may refuse to come back without its data, which is no defect. But if no node remembers it, this is a first
+        // start, and it has made all its files itself.
+        let can_start_anew = site.cluster.observer.system.as_ref().is_some_and(|system| system.can_start_anew());
+        let is_first_start = can_start_anew && hit.nodes().len() == site.state.processes.len();
+
+        for node in hit.nodes().iter().filter(|_| !is_first_start) {
             site.state.processes[*node].excuses().add_damage("its disk was wiped".to_owned());
         }
 

@@ -36,6 +36,8 @@ pub enum PartitionShape {
     LeaderMute,
     /// The leader and the clients are cut off from each other; the nodes are not.
     LeaderFromClients,
+    /// All nodes are cut off from the clients, but not from each other.
+    AllFromClients,
     /// A minority of random size is cut off.
     Minority,
     /// The node at which the fault's trigger fired is isolated.
@@ -65,7 +67,7 @@ impl PartitionShape {
     /// Returns true if it cuts links between clients and nodes.
     pub(crate) fn cuts_clients(&self) -> bool {
         match self {
-            PartitionShape::LeaderFromClients => true,
+            PartitionShape::LeaderFromClients | PartitionShape::AllFromClients => true,
             PartitionShape::Links(cuts) => cuts.keys().chain(cuts.values().flatten()).any(|party| party == CLIENTS),
             _ => false,
         }
@@ -114,6 +116,7 @@ impl PartitionShape {
                 // The index after the last node stands for the clients.
                 Links::from([(leader, count), (count, leader)])
             }
+            PartitionShape::AllFromClients => (0..count).flat_map(|node| [(node, count), (count, node)]).collect(),
             PartitionShape::Node(name) => isolated(view.index(name)?, &mut order),
             PartitionShape::Role(role) => {
                 let nodes = role.pick_even_if_down(view, rng)?;
@@ -313,6 +316,7 @@ impl fmt::Display for PartitionShape {
             PartitionShape::Leader => f.write_str("leader"),
             PartitionShape::LeaderMute => f.write_str("leader-mute"),
             PartitionShape::LeaderFromClients => f.write_str("leader-from-clients"),
+            PartitionShape::AllFromClients => f.write_str("all-from-clients"),
             PartitionShape::Minority => f.write_str("minority"),
             PartitionShape::AtTrigger => f.write_str("here"),
             PartitionShape::Node(name) => f.write_str(name),

@@ -1,6 +1,7 @@
 //! The faults that a search tries one by one: a crash at a call on files, and the mistreatment of a type of messages.
 
 use std::fmt;
+use std::time::Duration;
 
 use grudge_linux::disk::{FileCall, FileEvent, FilePattern, Moment};
 use grudge_testbed::cluster::maelstrom::MessageEffect;
@@ -10,7 +11,7 @@ use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, ErrorForm, Message
 
 /// Something that nodes do, of which there are few enough kinds to try all.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Place {
+pub(in crate::explore) enum Place {
     /// A call on the files of a pattern.
     Call(FileCall, String),
     /// A message of this type to another node.
@@ -19,36 +20,38 @@ pub(super) enum Place {
 
 /// One fault at one place.
 #[derive(Clone, Debug)]
-pub(super) enum TourPoint {
+pub(super) enum Point {
     Crash(CrashPoint),
     Message(MessagePoint),
 }
 
 /// The faults that a search may inject at each place.
 #[derive(Default)]
-pub(super) struct TourFaults {
-    pub(super) crashes: Vec<FaultKind>,
+pub(in crate::explore::sources) struct PointFaults {
+    pub(in crate::explore::sources) crashes: Vec<FaultKind>,
     /// The ways in which writes and fsyncs may fail.
-    pub(super) errors: Vec<ErrorForm>,
+    pub(in crate::explore::sources) errors: Vec<ErrorForm>,
     /// Set if one node can decide a quorum.
-    pub(super) has_quorums: bool,
-    pub(super) effects: Vec<MessageEffect>,
+    pub(in crate::explore::sources) has_quorums: bool,
+    /// The time without clients after which no write may be lost, if the system may lose later ones.
+    pub(in crate::explore::sources) lull: Option<Duration>,
+    pub(in crate::explore::sources) effects: Vec<MessageEffect>,
 }
 
-impl TourFaults {
-    pub(super) fn points_at(&self, place: &Place, occasion: Occasion) -> Vec<TourPoint> {
+impl PointFaults {
+    pub(super) fn points_at(&self, place: &Place, occasion: Occasion) -> Vec<Point> {
         match place {
             Place::Call(call, file) => FilePattern::try_from(file.clone())
                 .map(|file| self.crash_points(*call, &file, occasion))
                 .unwrap_or_default(),
             Place::Message(kind) => {
-                let point = |&effect| TourPoint::Message(MessagePoint { kind: kind.clone(), effect });
+                let point = |&effect| Point::Message(MessagePoint { kind: kind.clone(), effect });
                 self.effects.iter().map(point).collect()
             }
         }
     }
 
-    fn crash_points(&self, call: FileCall, file: &FilePattern, occasion: Occasion) -> Vec<TourPoint> {
+    fn crash_points(&self, call: FileCall, file: &FilePattern, occasion: Occasion) -> Vec<Point> {
         let quorums: &[bool] = if self.has_quorums { &[true, false] } else { &[false] };
         let mut points = Vec::new();
 
@@ -56,11 +59,7 @@ impl TourFaults {
             for moment in [Moment::After, Moment::Before] {
                 for &kind in &self.crashes {
                     let event = FileEvent { moment, call, file: file.clone() };
-                    points.push(TourPoint::Crash(CrashPoint {
-                        event,
-                        accident: Accident::Crash(kind),
-                        decides_quorum,
-                    }));
+                    points.push(Point::Crash(CrashPoint { event, accident: Accident::Crash(kind), decides_quorum }));
                 }
             }
         }
@@ -69,7 +68,7 @@ impl TourFaults {
             let event = FileEvent { moment: Moment::Before, call, file: file.clone() };
             let point = CrashPoint { event, accident: Accident::Error(form), decides_quorum: false };
             if point.is_at_common_call() {
-                points.push(TourPoint::Crash(point));
+                points.push(Point::Crash(point));
             }
         }
         points
@@ -86,7 +85,7 @@ impl Place {
         crc32fast::hash(text.as_bytes())
     }
 
-    pub(super) fn is_call(&self) -> bool {
+    pub(in crate::explore) fn is_call(&self) -> bool {
         matches!(self, Place::Call(..))
     }
 }
@@ -115,10 +114,10 @@ pub(super) struct Drawbacks {
     is_no_rename: bool,
 }
 
-impl TourPoint {
+impl Point {
     /// Returns a key by which the most promising point comes first.
     pub(super) fn drawbacks(&self, purpose: Purpose) -> Drawbacks {
-        let TourPoint::Crash(point) = self else {
+        let Point::Crash(point) = self else {
             return Drawbacks { is_common: true, is_no_rename: true, ..Drawbacks::default() };
         };
 
@@ -149,17 +148,24 @@ impl TourPoint {
         Drawbacks { round, is_lossy, is_common, is_no_rename: !is_rename }
     }
 
+    pub(super) fn kind(&self) -> FaultKind {
+        match self {
+            Point::Crash(point) => point.accident.kind(),
+            Point::Message(_) => FaultKind::Messages,
+        }
+    }
+
     /// Returns true if it may take writes away. A system that does not survive that would hide its other defects.
     pub(super) fn is_lossy(&self) -> bool {
-        matches!(self, TourPoint::Crash(point) if point.accident.kind().loses_writes())
+        self.kind().loses_writes()
     }
 }
 
-impl fmt::Display for TourPoint {
+impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TourPoint::Crash(point) => point.fmt(f),
-            TourPoint::Message(point) => point.fmt(f),
+            Point::Crash(point) => point.fmt(f),
+            Point::Message(point) => point.fmt(f),
         }
     }
 }

@@ -4,8 +4,8 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::chance::Chance;
-use super::space::SearchSpace;
+use crate::explore::chance::Chance;
+use crate::explore::space::SearchSpace;
 use crate::suite::shard::Shard;
 
 /// Those of the runs without a main workload that draw from the whole API. Few requests of a server are sent by
@@ -32,17 +32,8 @@ impl WorkloadChoice {
 
     /// Returns one of the main workloads, that of the whole API, one of the basic ones, or the next of all in turn.
     /// `turns` counts the last kind, over this search and the earlier ones.
-    pub(super) fn next(
-        &mut self,
-        space: &SearchSpace,
-        has_crash_points: bool,
-        turns: &mut usize,
-        rng: &mut ChaCha8Rng,
-    ) -> String {
-        let effort = &space.effort;
-        let main = if has_crash_points { effort.main_workload_beside_crash_points } else { effort.main_workload };
-
-        let favourites = if !space.is_of_front_ends() && main.draw(rng) {
+    pub(super) fn next(&mut self, space: &SearchSpace, turns: &mut usize, rng: &mut ChaCha8Rng) -> String {
+        let favourites = if !space.is_of_front_ends() && space.effort.main_workload.draw(rng) {
             space.main_workloads()
         } else if let Some(untried) = self.untried.pop() {
             vec![untried]

@@ -1,21 +1,21 @@
-//! Tries every [point](super::tour_point) in turn, and keeps the account of that.
+//! Tries every [point] in turn, and keeps the account of that.
 //!
 //! A search of programs has time for only a few hundred faults, so it cannot leave to chance that each call on files and
 //! each type of messages gets one.
 //!
-//! Every second test is for crash points until each was tried or put off, and every eighth after that. These tests have
-//! at least 70 operations a second unless the user gives a rate. Half use the workload `set` if the search has it,
-//! since no later write hides a loss there.
-//!
 //! Names of files count as one if they differ only in a number or a UUID. So do random names that begin with `tmp` or
 //! `.tmp`, and most like `state.XXXXXX`.
 
+mod point;
+mod point_tests;
+
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use grudge_linux::disk::FileCall;
+use grudge_testbed::fault::FaultKind;
 use grudge_testbed::nemesis::episodes::cues::Occasion;
 use grudge_testbed::nemesis::episodes::{Accident, CrashPoint, Manner, Palette, Route, WayToCall};
 use grudge_testbed::nemesis::{Schedule, Step};
@@ -23,9 +23,12 @@ use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use super::drawn_test::DrawnTest;
-use super::occasions::Sighting;
-use super::tour_point::{Place, Purpose, TourFaults, TourPoint};
+pub(in crate::explore) use self::point::Place;
+pub(super) use self::point::PointFaults;
+use self::point::{Point, Purpose};
+pub(super) use self::point_tests::PointTests;
+use crate::explore::drawn_test::DrawnTest;
+use crate::explore::occasions::Sighting;
 use crate::suite::shard::Shard;
 
 /// The most places that have points, and the most that wait for their second sighting.
@@ -36,19 +39,19 @@ const MAX_MISSES: u32 = 3;
 const MAX_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The number of runs that have set out for each point, by its description.
-pub(super) type Attempts = BTreeMap<String, u32>;
+pub(in crate::explore) type AttemptCounts = BTreeMap<String, u32>;
 
 /// The points of a search.
-pub(super) struct Tour {
-    faults: TourFaults,
+pub(in crate::explore) struct Checklist {
+    faults: PointFaults,
     shard: Shard,
     /// The attempts of earlier searches. This one begins with what they have left.
-    earlier: Attempts,
+    earlier: AttemptCounts,
     seen_once: Vec<Place>,
     places: Vec<KnownPlace>,
     /// The calls among those places, by the pattern of their files.
     calls_on_files: BTreeMap<String, Vec<FileCall>>,
-    stations: Vec<Station>,
+    items: Vec<Item>,
 }
 
 /// A place, with the circumstances in which it was seen.
@@ -72,8 +75,8 @@ enum Repetition {
 }
 
 /// A point with its account.
-struct Station {
-    point: TourPoint,
+struct Item {
+    point: Point,
     /// The index of its place.
     place: usize,
     /// Set if it is the task of another shard, which may not have seen its place.
@@ -85,56 +88,56 @@ struct Station {
     misses: u32,
 }
 
-/// The index of a point in its tour.
+/// The index of a point in its checklist.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct StationId(usize);
+pub(super) struct ItemId(usize);
 
 /// The steps of a script that must all be in force for a point to count as tried.
-pub(super) struct Visit {
-    station: StationId,
+pub(super) struct Attempt {
+    item: ItemId,
     steps: Range<usize>,
     repetition: Repetition,
 }
 
 /// The points of one kind, as the report has them.
 #[derive(Serialize, Deserialize)]
-pub(super) struct PointReport {
+pub(in crate::explore) struct PointReport {
     /// Those whose faults were all in force in a run that was checked.
-    pub(super) tried: Vec<String>,
+    pub(in crate::explore) tried: Vec<String>,
     /// Those that runs have set out for in vain.
-    pub(super) missed: Vec<String>,
+    pub(in crate::explore) missed: Vec<String>,
     /// Those that only earlier searches have set out for.
-    pub(super) earlier: Vec<String>,
+    pub(in crate::explore) earlier: Vec<String>,
     /// Those that have not had their turn.
-    pub(super) left: Vec<String>,
+    pub(in crate::explore) left: Vec<String>,
 }
 
 /// The crash points, with the number of their calls.
 #[derive(Serialize)]
-pub(super) struct CrashPointReport {
-    pub(super) calls: usize,
+pub(in crate::explore) struct CrashPointReport {
+    pub(in crate::explore) calls: usize,
     #[serde(flatten)]
-    pub(super) points: PointReport,
+    pub(in crate::explore) points: PointReport,
 }
 
 /// The faults of messages, with the number of their types.
 #[derive(Serialize)]
-pub(super) struct MessageReport {
-    pub(super) types: usize,
+pub(in crate::explore) struct MessageReport {
+    pub(in crate::explore) types: usize,
     #[serde(flatten)]
-    pub(super) points: PointReport,
+    pub(in crate::explore) points: PointReport,
 }
 
-impl Tour {
-    pub(super) fn new(faults: TourFaults, shard: Shard, earlier: Attempts) -> Tour {
-        Tour {
+impl Checklist {
+    pub(super) fn new(faults: PointFaults, shard: Shard, earlier: AttemptCounts) -> Checklist {
+        Checklist {
             faults,
             shard,
             earlier,
             seen_once: Vec::new(),
             places: Vec::new(),
             calls_on_files: BTreeMap::new(),
-            stations: Vec::new(),
+            items: Vec::new(),
         }
     }
 
@@ -160,7 +163,7 @@ impl Tour {
                 self.calls_on_files.entry(file.clone()).or_default().push(*call);
             }
 
-            self.add_stations(points, seen.place.hash() as usize);
+            self.add_items(points, seen.place.hash() as usize);
             self.places.push(KnownPlace::new(seen, settings));
         }
     }
@@ -174,15 +177,15 @@ impl Tour {
         let steps = |seen: &Sighting| seen.approach.as_ref().map_or(usize::MAX, |approach| approach.steps.len());
         let is_shorter = known.repetition != Repetition::Nothing && steps(seen) < steps(&known.seen);
 
-        // What a message does depends on the workload, so its later laps have the settings of later runs.
-        let is_done = || self.stations.iter().all(|station| station.place != place || station.hits > 0);
+        // What a message does depends on the workload, so its later rounds have the settings of later runs.
+        let is_done = || self.items.iter().all(|item| item.place != place || item.hits > 0);
         is_easier || is_surer || is_shorter || !seen.place.is_call() && known.misses == 0 && is_done()
     }
 
     /// Adds the points of the next place. They are dealt to the shards from this number on.
-    fn add_stations(&mut self, points: Vec<TourPoint>, number: usize) {
+    fn add_items(&mut self, points: Vec<Point>, number: usize) {
         for (point, number) in points.into_iter().zip(number + 1..) {
-            self.stations.push(Station {
+            self.items.push(Item {
                 place: self.places.len(),
                 is_foreign: !self.shard.has(number),
                 earlier_attempts: self.earlier.get(&point.to_string()).copied().unwrap_or_default(),
@@ -194,40 +197,42 @@ impl Tour {
         }
     }
 
-    pub(super) fn has_calls(&self) -> bool {
-        self.places.iter().any(|known| known.seen.place.is_call())
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
     }
 
     /// Returns true if a point of this shard still waits for its first fault.
     pub(super) fn has_open_points(&self) -> bool {
-        self.stations.iter().any(Station::is_open)
+        self.items.iter().any(Item::is_open)
     }
 
-    /// Returns the settings of the next test, and the points that these lead to, the most urgent first.
-    pub(super) fn next_leg(&self) -> Option<(DrawnTest, Vec<StationId>)> {
+    /// Returns the settings of the next test, and the points that these lead to, the most urgent first. Those
+    /// with a fault that is `fatal` anywhere come last.
+    fn most_urgent(&self, fatal: &BTreeSet<FaultKind>) -> Option<(DrawnTest, Vec<ItemId>)> {
         let takes_all = !self.has_open_points();
-        let mut due: Vec<usize> =
-            (0..self.stations.len()).filter(|it| takes_all || self.stations[*it].is_open()).collect();
-        due.sort_by_cached_key(|index| self.rank(&self.stations[*index]));
+        let mut due: Vec<usize> = (0..self.items.len()).filter(|it| takes_all || self.items[*it].is_open()).collect();
+        due.sort_by_cached_key(|index| {
+            (fatal.contains(&self.items[*index].point.kind()), self.rank(&self.items[*index]))
+        });
 
-        let settings_of = |index: &usize| &self.places[self.stations[*index].place].settings;
+        let settings_of = |index: &usize| &self.places[self.items[*index].place].settings;
         let settings = settings_of(due.first()?);
-        let is_lossy = self.stations[due[0]].point.is_lossy();
-        due.retain(|index| settings_of(index) == settings && self.stations[*index].point.is_lossy() == is_lossy);
-        Some((settings.clone(), due.into_iter().map(StationId).collect()))
+        let is_lossy = self.items[due[0]].point.is_lossy();
+        due.retain(|index| settings_of(index) == settings && self.items[*index].point.is_lossy() == is_lossy);
+        Some((settings.clone(), due.into_iter().map(ItemId).collect()))
     }
 
     /// Returns a key by which the most urgent point comes first.
-    fn rank(&self, station: &Station) -> impl Ord + use<> {
-        let place = &self.places[station.place];
+    fn rank(&self, item: &Item) -> impl Ord + use<> {
+        let place = &self.places[item.place];
 
         // A place is put off once two routes to it have failed.
         let put_off = place.misses / 2;
 
         // Among equals, the calls that were seen last are the rarest, and so the least tested.
-        let rarity = if place.seen.place.is_call() { station.place } else { 0 };
-        let drawbacks = station.point.drawbacks(self.purpose(&place.seen));
-        (station.all_attempts().saturating_add(put_off), drawbacks, Reverse(rarity))
+        let rarity = if place.seen.place.is_call() { item.place } else { 0 };
+        let drawbacks = item.point.drawbacks(self.purpose(&place.seen));
+        (item.all_attempts().saturating_add(put_off), drawbacks, Reverse(rarity))
     }
 
     fn purpose(&self, seen: &Sighting) -> Purpose {
@@ -248,39 +253,48 @@ impl Tour {
     }
 
     /// Returns the test whose script the episode of a point has to continue, if no other will do.
-    pub(super) fn prelude(&self, StationId(index): StationId) -> Option<&TestSpec> {
-        let station = &self.stations[index];
-        let place = &self.places[station.place];
+    pub(super) fn earlier_run(&self, ItemId(index): ItemId) -> Option<&TestSpec> {
+        let item = &self.items[index];
+        let place = &self.places[item.place];
 
         // After a hit, the same run again would show nothing new.
-        let is_needed = place.repetition == Repetition::WholeRun && station.hits == 0;
-        place.seen.prelude.as_ref().filter(|_| is_needed && matches!(self.route(station), Route::Approach(_)))
+        let is_needed = place.repetition == Repetition::WholeRun && item.hits == 0;
+        place.seen.earlier_run.as_ref().filter(|_| is_needed && matches!(self.route(item), Route::Approach(_)))
     }
 
     /// Draws the episode of a point.
-    pub(super) fn episode(&self, StationId(index): StationId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let station = &self.stations[index];
-        let Sighting { occasion, interval, .. } = self.places[station.place].seen;
+    pub(super) fn episode(&self, ItemId(index): ItemId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let item = &self.items[index];
+        let Sighting { occasion, interval, .. } = self.places[item.place].seen;
 
-        match &station.point {
-            TourPoint::Message(point) => palette.mistreat(point, occasion, rng),
-            TourPoint::Crash(point) => {
-                let route = self.route(station);
+        match &item.point {
+            Point::Message(point) => palette.mistreat(point, occasion, rng),
+            Point::Crash(point) => {
+                let route = self.route(item);
 
                 // The attempts take turns in how they hit the node.
                 let lingers =
-                    station.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_) | Route::CatchUp);
-                let manner = if lingers { Manner::Lingering } else { Manner::Sudden };
+                    item.all_attempts().is_multiple_of(2) && !matches!(route, Route::Approach(_) | Route::CatchUp);
+                let manner = match self.faults.lull {
+                    // A loss of power at once could only take what the system may lose.
+                    Some(lull)
+                        if point.accident == Accident::Crash(FaultKind::Power) && item.all_attempts() % 3 != 1 =>
+                    {
+                        Manner::AfterLull(lull)
+                    }
+                    _ if lingers => Manner::Lingering,
+                    _ => Manner::Sudden,
+                };
                 palette.crash_at(point, WayToCall { route, interval: interval.min(MAX_INTERVAL), manner }, rng)
             }
         }
     }
 
-    fn route(&self, station: &Station) -> Route<'_> {
-        let KnownPlace { seen, repetition, misses, .. } = &self.places[station.place];
-        let is_first_try = station.all_attempts() == 0 && *misses == 0;
+    fn route(&self, item: &Item) -> Route<'_> {
+        let KnownPlace { seen, repetition, misses, .. } = &self.places[item.place];
+        let is_first_try = item.all_attempts() == 0 && *misses == 0;
 
-        let TourPoint::Crash(CrashPoint { accident, decides_quorum: false, .. }) = station.point else {
+        let Point::Crash(CrashPoint { accident, decides_quorum: false, .. }) = item.point else {
             return Route::Occasion(seen.occasion);
         };
 
@@ -288,7 +302,7 @@ impl Tour {
         let is_routine_crash = matches!(accident, Accident::Crash(_)) && self.purpose(seen) == Purpose::Routine;
 
         match &seen.approach {
-            _ if is_routine_crash && station.misses == 0 => Route::CatchUp,
+            _ if is_routine_crash && item.misses == 0 => Route::CatchUp,
             Some(approach) if *repetition != Repetition::Nothing => Route::Approach(approach),
             _ if seen.occasion == Occasion::Restart && is_first_try => Route::QuickRestart,
             _ => Route::Occasion(seen.occasion),
@@ -296,78 +310,68 @@ impl Tour {
     }
 
     /// Notes that a test has been drawn with the episode of a point in these steps.
-    pub(super) fn set_out(&mut self, id: StationId, episode: Range<usize>) -> Visit {
+    pub(super) fn begin_attempt(&mut self, id: ItemId, episode: Range<usize>) -> Attempt {
         // An approach may have steps that were given up in its own run, too.
-        let approach = match self.route(&self.stations[id.0]) {
+        let approach = match self.route(&self.items[id.0]) {
             Route::Approach(approach) => approach.steps.len(),
             Route::Occasion(_) | Route::QuickRestart | Route::CatchUp => 0,
         };
 
-        let repetition = match self.prelude(id) {
+        let repetition = match self.earlier_run(id) {
             Some(_) => Repetition::WholeRun,
             None if approach > 0 => Repetition::Approach,
             None => Repetition::Nothing,
         };
 
-        let station = &mut self.stations[id.0];
-        station.attempts += 1;
+        let item = &mut self.items[id.0];
+        item.attempts += 1;
 
-        let steps = match &station.point {
+        let steps = match &item.point {
             // A node that has ended because of the error cannot crash any more.
-            TourPoint::Crash(CrashPoint { accident: Accident::Error(_), .. }) => {
-                episode.start + approach..episode.end - 1
-            }
-            TourPoint::Crash(_) => episode.start + approach..episode.end,
-            TourPoint::Message(_) => episode.start..episode.start + 1,
+            Point::Crash(CrashPoint { accident: Accident::Error(_), .. }) => episode.start + approach..episode.end - 1,
+            Point::Crash(_) => episode.start + approach..episode.end,
+            Point::Message(_) => episode.start..episode.start + 1,
         };
-        Visit { station: id, steps, repetition }
+        Attempt { item: id, steps, repetition }
     }
 
-    /// Notes what has become of a visit. There is no schedule if its run was not checked.
-    pub(super) fn conclude(&mut self, visit: Visit, schedule: Option<&Schedule>) {
-        let faults = schedule.and_then(|schedule| schedule.faults.get(visit.steps));
+    /// Notes what has become of an attempt. There is no schedule if its run was not checked.
+    pub(super) fn conclude(&mut self, attempt: Attempt, schedule: Option<&Schedule>) {
+        let faults = schedule.and_then(|schedule| schedule.faults.get(attempt.steps));
         let has_hit = faults.is_some_and(|faults| faults.iter().all(|fault| fault.done.is_some()));
 
-        let station = &mut self.stations[visit.station.0];
-        let place = &mut self.places[station.place];
+        let item = &mut self.items[attempt.item.0];
+        let place = &mut self.places[item.place];
         if has_hit {
-            station.hits += 1;
+            item.hits += 1;
             place.misses = 0;
         } else {
-            station.misses += 1;
+            item.misses += 1;
             place.misses += 1;
         }
 
-        place.repetition = match visit.repetition {
+        place.repetition = match attempt.repetition {
             same if has_hit => same,
-            Repetition::Nothing | Repetition::Approach if place.seen.prelude.is_some() => Repetition::WholeRun,
+            Repetition::Nothing | Repetition::Approach if place.seen.earlier_run.is_some() => Repetition::WholeRun,
             Repetition::Nothing => Repetition::Approach,
             Repetition::Approach | Repetition::WholeRun => Repetition::Nothing,
         };
     }
 
     /// Returns the attempts of all searches that have ended.
-    pub(super) fn attempts(&self) -> Attempts {
-        let ended = |it: &Station| (it.point.to_string(), it.earlier_attempts.saturating_add(it.hits + it.misses));
-        self.stations.iter().map(ended).filter(|(_, attempts)| *attempts > 0).collect()
+    pub(super) fn attempts(&self) -> AttemptCounts {
+        let ended = |it: &Item| (it.point.to_string(), it.earlier_attempts.saturating_add(it.hits + it.misses));
+        self.items.iter().map(ended).filter(|(_, attempts)| *attempts > 0).collect()
     }
 
-    /// Returns none if there is no crash point.
-    pub(super) fn crash_points(&self) -> Option<CrashPointReport> {
-        let calls = self.places.iter().filter(|known| known.seen.place.is_call()).count();
-        (calls > 0).then(|| CrashPointReport { calls, points: self.report(Place::is_call) })
+    /// Returns the number of the calls or the types of messages that have points.
+    pub(super) fn places(&self) -> usize {
+        self.places.len()
     }
 
-    /// Returns none if no message was seen that it could mistreat.
-    pub(super) fn messages(&self) -> Option<MessageReport> {
-        let types = self.places.iter().filter(|known| !known.seen.place.is_call()).count();
-        (types > 0).then(|| MessageReport { types, points: self.report(|place| !place.is_call()) })
-    }
-
-    fn report(&self, is_meant: fn(&Place) -> bool) -> PointReport {
-        let named = |has_state: fn(&&Station) -> bool| {
-            let meant = self.stations.iter().filter(|station| is_meant(&self.places[station.place].seen.place));
-            meant.filter(has_state).map(|station| station.point.to_string()).collect()
+    pub(super) fn report(&self) -> PointReport {
+        let named = |has_state: fn(&&Item) -> bool| {
+            self.items.iter().filter(has_state).map(|item| item.point.to_string()).collect()
         };
 
         PointReport {
@@ -390,13 +394,13 @@ impl KnownPlace {
         let needs_luck = self.misses > 0 || self.repetition == Repetition::WholeRun;
         *self = KnownPlace::new(seen, settings);
 
-        if needs_luck && self.seen.prelude.is_some() {
+        if needs_luck && self.seen.earlier_run.is_some() {
             self.repetition = Repetition::WholeRun;
         }
     }
 }
 
-impl Station {
+impl Item {
     fn all_attempts(&self) -> u32 {
         self.earlier_attempts.saturating_add(self.attempts)
     }
@@ -409,84 +413,88 @@ impl Station {
 
 #[cfg(test)]
 mod tests {
-    use grudge_testbed::fault::FaultKind;
     use grudge_testbed::nemesis::episodes::Approach;
     use grudge_testbed::nemesis::episodes::cues::Cue;
 
     use super::*;
     use crate::example_test;
 
-    fn show_rename(tour: &mut Tour, recurs: bool) {
+    fn show_rename(checklist: &mut Checklist, recurs: bool) {
         let place = Place::Call(FileCall::Rename, "data/dump".to_owned());
-        let seen =
-            Sighting { place, occasion: Occasion::Calm, approach: None, prelude: None, recurs, interval: MAX_INTERVAL };
-        tour.learn(seen, &DrawnTest::of(&example_test()));
+        let seen = Sighting {
+            place,
+            occasion: Occasion::Calm,
+            approach: None,
+            earlier_run: None,
+            recurs,
+            interval: MAX_INTERVAL,
+        };
+        checklist.learn(seen, &DrawnTest::of(&example_test()));
     }
 
-    /// Returns a tour of the eight crash points of one call.
-    fn tour(shard: &str, earlier: Attempts) -> Tour {
-        let faults = TourFaults { crashes: FaultKind::CRASHES.into(), has_quorums: true, ..TourFaults::default() };
-        let mut tour = Tour::new(faults, shard.parse().expect("a shard"), earlier);
-        show_rename(&mut tour, true);
-        tour
+    /// Returns a checklist of the eight crash points of one call.
+    fn checklist(shard: &str, earlier: AttemptCounts) -> Checklist {
+        let faults = PointFaults { crashes: FaultKind::CRASHES.into(), has_quorums: true, ..PointFaults::default() };
+        let mut checklist = Checklist::new(faults, shard.parse().expect("a shard"), earlier);
+        show_rename(&mut checklist, true);
+        checklist
     }
 
-    /// Visits the most urgent crash point, and returns its description.
-    fn visit(tour: &mut Tour, crashes: bool) -> String {
+    /// Attempts the most urgent crash point, and returns its description.
+    fn attempt(checklist: &mut Checklist, crashes: bool) -> String {
         let done = if crashes { "done.kill.nodes = ['n1']" } else { "" };
         let text = format!("[[fault]]\nstart = 1.0\nwhen.after = 'rename'\ndrawn.kill = 'here'\n{done}");
 
-        let station = tour.next_leg().expect("there are crash points").1[0];
-        let visit = tour.set_out(station, 0..1);
-        tour.conclude(visit, Some(&toml::from_str(&text).expect("a schedule")));
-        tour.stations[station.0].point.to_string()
+        let item = checklist.most_urgent(&BTreeSet::new()).expect("there are crash points").1[0];
+        let attempt = checklist.begin_attempt(item, 0..1);
+        checklist.conclude(attempt, Some(&toml::from_str(&text).expect("a schedule")));
+        checklist.items[item.0].point.to_string()
     }
 
-    fn first_lap(tour: &mut Tour, crashes: bool) -> Vec<String> {
-        std::iter::from_fn(|| tour.has_open_points().then(|| visit(tour, crashes))).collect()
+    fn first_round(checklist: &mut Checklist, crashes: bool) -> Vec<String> {
+        std::iter::from_fn(|| checklist.has_open_points().then(|| attempt(checklist, crashes))).collect()
     }
 
     #[test]
-    fn the_first_lap_has_each_crash_point_once() {
-        let mut tour = tour("1/1", Attempts::new());
-        assert_eq!(first_lap(&mut tour, true).len(), 8);
-        assert_eq!(tour.crash_points().map(|report| report.points.tried.len()), Some(8));
+    fn the_first_round_has_each_crash_point_once() {
+        let mut checklist = checklist("1/1", AttemptCounts::new());
+        assert_eq!(first_round(&mut checklist, true).len(), 8);
+        assert_eq!(checklist.report().tried.len(), 8);
     }
 
     #[test]
     fn a_call_that_never_comes_is_put_off_and_does_not_count_as_tried() {
-        let mut tour = tour("1/1", Attempts::new());
-        assert_eq!(first_lap(&mut tour, false).len(), 24);
-        assert_eq!(
-            tour.crash_points().map(|report| (report.points.tried.len(), report.points.missed.len())),
-            Some((0, 8))
-        );
+        let mut checklist = checklist("1/1", AttemptCounts::new());
+        assert_eq!(first_round(&mut checklist, false).len(), 24);
+
+        let report = checklist.report();
+        assert_eq!((report.tried.len(), report.missed.len()), (0, 8));
     }
 
     #[test]
     fn a_call_has_crash_points_from_its_second_sighting_on() {
-        let faults = TourFaults { crashes: vec![FaultKind::Kill], ..TourFaults::default() };
-        let mut tour = Tour::new(faults, Shard::WHOLE, Attempts::new());
-        show_rename(&mut tour, false);
-        assert!(!tour.has_open_points());
+        let faults = PointFaults { crashes: vec![FaultKind::Kill], ..PointFaults::default() };
+        let mut checklist = Checklist::new(faults, Shard::WHOLE, AttemptCounts::new());
+        show_rename(&mut checklist, false);
+        assert!(!checklist.has_open_points());
 
-        show_rename(&mut tour, false);
-        assert!(tour.has_open_points());
+        show_rename(&mut checklist, false);
+        assert!(checklist.has_open_points());
     }
 
     #[test]
     fn the_first_test_has_no_loss_of_power_beside_its_kills() {
-        let tour = tour("1/1", Attempts::new());
-        let (_, stations) = tour.next_leg().expect("there are crash points");
+        let checklist = checklist("1/1", AttemptCounts::new());
+        let (_, items) = checklist.most_urgent(&BTreeSet::new()).expect("there are crash points");
 
-        let lossy: Vec<bool> = stations.iter().map(|id| tour.stations[id.0].point.is_lossy()).collect();
+        let lossy: Vec<bool> = items.iter().map(|id| checklist.items[id.0].point.is_lossy()).collect();
         assert_eq!(lossy, [false; 4]);
     }
 
     #[test]
     fn a_file_that_is_only_created_and_removed_waits_for_the_others() {
-        let faults = TourFaults { crashes: vec![FaultKind::Kill], ..TourFaults::default() };
-        let mut tour = Tour::new(faults, Shard::WHOLE, Attempts::new());
+        let faults = PointFaults { crashes: vec![FaultKind::Kill], ..PointFaults::default() };
+        let mut checklist = Checklist::new(faults, Shard::WHOLE, AttemptCounts::new());
 
         for (call, file) in [(FileCall::Fsync, "log"), (FileCall::Create, "lock"), (FileCall::Unlink, "lock")] {
             let place = Place::Call(call, file.to_owned());
@@ -494,24 +502,24 @@ mod tests {
                 place,
                 occasion: Occasion::Restart,
                 approach: None,
-                prelude: None,
+                earlier_run: None,
                 recurs: true,
                 interval: MAX_INTERVAL,
             };
-            tour.learn(seen, &DrawnTest::of(&example_test()));
+            checklist.learn(seen, &DrawnTest::of(&example_test()));
         }
-        assert_eq!(visit(&mut tour, true), "kill when a node is about to fsync `log`");
+        assert_eq!(attempt(&mut checklist, true), "kill when a node is about to fsync `log`");
     }
 
     #[test]
     fn a_lone_crash_at_a_routine_call_hits_a_node_that_catches_up_until_that_has_missed() {
-        let mut tour = tour("1/1", Attempts::new());
-        let lone = tour.stations.len() - 1;
-        assert!(matches!(tour.route(&tour.stations[lone]), Route::CatchUp));
+        let mut checklist = checklist("1/1", AttemptCounts::new());
+        let lone = checklist.items.len() - 1;
+        assert!(matches!(checklist.route(&checklist.items[lone]), Route::CatchUp));
 
-        let visit = tour.set_out(StationId(lone), 0..1);
-        tour.conclude(visit, None);
-        assert!(matches!(tour.route(&tour.stations[lone]), Route::Occasion(Occasion::Calm)));
+        let attempt = checklist.begin_attempt(ItemId(lone), 0..1);
+        checklist.conclude(attempt, None);
+        assert!(matches!(checklist.route(&checklist.items[lone]), Route::Occasion(Occasion::Calm)));
     }
 
     #[test]
@@ -528,23 +536,23 @@ mod tests {
                 &script,
                 &schedule,
             ),
-            prelude: Some(example_test()),
+            earlier_run: Some(example_test()),
             recurs: true,
             interval: MAX_INTERVAL,
         };
 
-        let faults = TourFaults { crashes: vec![FaultKind::Kill], ..TourFaults::default() };
-        let mut tour = Tour::new(faults, Shard::WHOLE, Attempts::new());
-        tour.learn(seen, &DrawnTest::of(&example_test()));
-        assert_eq!(tour.prelude(StationId(0)), None);
+        let faults = PointFaults { crashes: vec![FaultKind::Kill], ..PointFaults::default() };
+        let mut checklist = Checklist::new(faults, Shard::WHOLE, AttemptCounts::new());
+        checklist.learn(seen, &DrawnTest::of(&example_test()));
+        assert_eq!(checklist.earlier_run(ItemId(0)), None);
 
-        visit(&mut tour, false);
-        assert_eq!(tour.prelude(StationId(0)), Some(&example_test()));
+        attempt(&mut checklist, false);
+        assert_eq!(checklist.earlier_run(ItemId(0)), Some(&example_test()));
     }
 
     #[test]
     fn two_shards_take_a_half_each() {
-        let [one, other] = ["1/2", "2/2"].map(|shard| first_lap(&mut tour(shard, Attempts::new()), true));
+        let [one, other] = ["1/2", "2/2"].map(|shard| first_round(&mut checklist(shard, AttemptCounts::new()), true));
         assert!(
             one.len() == 4 && other.len() == 4 && one.iter().all(|point| !other.contains(point)),
             "{one:?} {other:?}"
@@ -553,8 +561,8 @@ mod tests {
 
     #[test]
     fn what_an_earlier_search_has_tried_comes_last() {
-        let mut earlier = tour("1/1", Attempts::new());
-        let tried = visit(&mut earlier, true);
-        assert_eq!(first_lap(&mut tour("1/1", earlier.attempts()), true).last(), Some(&tried));
+        let mut earlier = checklist("1/1", AttemptCounts::new());
+        let tried = attempt(&mut earlier, true);
+        assert_eq!(first_round(&mut checklist("1/1", earlier.attempts()), true).last(), Some(&tried));
     }
 }
