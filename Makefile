@@ -59,7 +59,7 @@ DEMO := test zab --workload lock --faults $(DEMO_FAULTS) --nodes 5 --time 30s
 # A seed fixes a simulation, so this bug is caught every time.
 DEMO_BUG := sim harness/planted/zab-snap-memory/test.toml
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-defects bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab,clocks
@@ -92,7 +92,11 @@ bench-clock: cargo
 
 MODE ?= sim
 bench-explore: build
-	python3 harness/benches/explore.py $(GRUDGE) $(MODE) $(if $(ONCE),--summary --campaigns 1 --budget 120 --columns '+ feedback')
+	python3 -B harness/benches/explore.py $(GRUDGE) $(MODE) $(if $(ONCE),--summary --campaigns 1 --budget 120 --columns '+ feedback')
+
+HALF ?= tuning
+bench-defects: build
+	python3 -B harness/benches/defects.py $(GRUDGE) --half $(HALF) $(if $(ONLY),--only $(ONLY))
 
 bench-locks: build python
 	target/python/bin/python -B harness/benches/locks.py $(GRUDGE)
@@ -315,18 +319,21 @@ lint: fmt clippy alone lean doc ruff mypy
 # With the test that `grudge init` writes.
 PYTHON_PACKAGE := harness/python/grudge harness/testbed/system/src/compose/plan.py
 
+DEFECTS_BENCHMARK := harness/benches/defects.py harness/benches/museum_rows.py
+
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
-	  $(PYTHON_PACKAGE) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
+	  $(PYTHON_PACKAGE) $(DEFECTS_BENCHMARK) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
 mypy: python
 	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins .ci/book $(PYTHON_PACKAGE)
 	MYPYPATH=harness/python target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null docs/examples/shop
+	target/python/bin/mypy --strict --cache-dir=/dev/null $(DEFECTS_BENCHMARK)
 
 fmt: cargo
 	cargo fmt --all --check

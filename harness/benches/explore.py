@@ -10,13 +10,11 @@ It prints a table in Markdown. Each finished campaign is appended to the file of
 from __future__ import annotations
 
 import argparse
-import functools
 import itertools
 import json
 import math
 import os
 import queue
-import re
 import resource
 import signal
 import statistics
@@ -31,7 +29,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-HARNESS = Path(__file__).resolve().parent.parent
+from museum_rows import HARNESS, findings_of, is_hit, kept_runs, symptom_of
 
 # Each column adds a mechanism to the one before it.
 COLUMNS = {
@@ -120,62 +118,6 @@ def arguments(campaign: Campaign) -> list[str]:
     return [*planted, "--jobs", "1", *(["--without", without] if without else [])]
 
 
-def description_of(row: str) -> dict[str, Any]:
-    return tomllib.loads((HARNESS / "museum" / row / "row.toml").read_text())
-
-
-def fails_control(grudge: str, row: str, run: Path) -> bool:
-    """Returns true if the test of a run may have the same finding with the row's repair, and so show another defect."""
-    control = description_of(row)["control"]
-    options = [f"--set={name}={value}" for name, value in control.pop("parameters", {}).items()]
-    options += [f"--{name}={str(value).lower()}" for name, value in control.items()]
-
-    with tempfile.TemporaryDirectory() as store:
-        command = [grudge, "sim" if (run / "world").exists() else "test", str(run / "test.toml"), *options]
-        code = subprocess.run([*command, "--quiet", "--store", store], stdout=subprocess.DEVNULL, check=False).returncode
-        if code not in (0, 1, 2):
-            print(f"the control cannot be run, so the finding does not count: {' '.join(command)}", file=sys.stderr)
-            return True
-
-        again = next(Path(store).glob("*/latest"))
-        return is_expected(row, again) or not is_decided(again, findings_of(row, run))
-
-
-def is_decided(run: Path, findings: set[str]) -> bool:
-    """Returns true unless a run has halted, or the check of one of these findings has no verdict in it."""
-    checkers = {"simulation", *(finding.partition(":")[0] for finding in findings)}
-    checks = json.loads((run / "results.json").read_text())["judgements"]
-    return not any(check["checker"] in checkers and check["verdict"] == "unknown" for check in checks)
-
-
-@functools.cache
-def findings_of(row: str, run: Path) -> set[str]:
-    """Returns those of the findings of a row of the museum that a run has."""
-    described = description_of(row)
-    expected = described["expect"] if isinstance(described["expect"], list) else [described["expect"]]
-
-    checks = json.loads((run / "results.json").read_text())["judgements"]
-    names = set()
-    for check in (check for check in checks if "witness" in check and not check["finding"]):
-        anomalies = [check.get("anomaly"), *(further["anomaly"] for further in check.get("further", []))]
-        anomalies += [check.get("detail"), f"{check.get('anomaly')}: {check.get('detail')}"]
-        names |= {check["checker"], *(f"{check['checker']}: {anomaly}" for anomaly in anomalies)}
-
-    return names.intersection(expected)
-
-
-def is_expected(row: str, run: Path) -> bool:
-    """Returns true if a run has a finding of a row, with the row's evidence in a log."""
-    described = description_of(row)
-    logs = [log.read_text(errors="replace") for log in run.glob("nodes/*/log")]
-    required = [described[key] for key in ("evidence", "precondition") if key in described]
-
-    # A script knows which of ZooKeeper's servers it leaves behind, but a search may choose any.
-    required = [re.sub(r"(?<=peer sid: )\d+", "", text) for text in required]
-    has_evidence = all(any(re.search(text, log) for log in logs) for text in required)
-    return bool(findings_of(row, run)) and has_evidence
-
-
 def search(grudge: str, campaign: Campaign, store: str) -> tuple[dict[str, Any] | None, float]:
     """Runs a campaign, and returns its report and its processor time. It has no report if it used up that time."""
     command = [grudge, "explore", *arguments(campaign), "--store", store]
@@ -219,9 +161,9 @@ class KeptRuns:
         self.hits: dict[Path, bool] = {}
 
     def look(self) -> None:
-        for run in (report.parent for report in self.store.glob("explore-*/2*/*/2*/report.html")):
+        for run in kept_runs(self.store):
             if run not in self.hits and findings_of(self.row, run):
-                self.hits[run] = is_expected(self.row, run) and not fails_control(self.grudge, self.row, run)
+                self.hits[run] = is_hit(self.grudge, self.row, run)
 
     def is_settled(self) -> bool:
         """Returns true after a hit, or once another defect hides the row's. Only crashes are told apart by their words."""
@@ -277,10 +219,6 @@ def measure_row(grudge: str, campaign: Campaign, store: str) -> Outcome:
 def measure(grudge: str, campaign: Campaign, keep: str | None) -> Outcome:
     with tempfile.TemporaryDirectory() as temporary:
         return (measure_row if campaign.mode == "museum" else measure_bug)(grudge, campaign, keep or temporary)
-
-
-def symptom_of(sign: dict[str, Any]) -> str:
-    return ": ".join(filter(None, map(sign["symptoms"][0].get, ["check", "anomaly"])))
 
 
 def median(outcomes: list[Outcome]) -> float:
