@@ -37,6 +37,11 @@ const THIRD_PARTY: &[&str] = &[
     "beanstalkd",
     "ovsdb",
     "valkey",
+    "leveldb",
+    "duckdb",
+    "tarantool",
+    "meilisearch",
+    "seaweedfs",
 ];
 
 /// Returns the names of all systems, in the order in which they are listed.

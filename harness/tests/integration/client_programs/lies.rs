@@ -7,7 +7,7 @@
 use grudge::system::System;
 use grudge_testbed::client_binding;
 
-use super::{BEANSTALKD, MONGODB, NATS, OVSDB, PATRONI, RABBITMQ, REDIS, Run, Shipped};
+use super::{BEANSTALKD, MEILISEARCH, MONGODB, NATS, OVSDB, PATRONI, RABBITMQ, REDIS, Run, Shipped};
 use crate::binary::turn;
 
 const PAGE: &str = include_str!("../../../../docs/clients.md");
@@ -111,6 +111,7 @@ macro_rules! systems {
 
 systems! {
     beanstalkd: BEANSTALKD, "queue-at-least-once", ["garble"];
+    meilisearch: MEILISEARCH, "set-eventual", ["garble"];
     mongodb: MONGODB, "bank", ["garble"];
     nats: NATS, "register", ["garble"];
     ovsdb: OVSDB, "set", ["garble"];

@@ -31,6 +31,7 @@ struct Shipped {
 }
 
 const BEANSTALKD: Shipped = Shipped { system: "beanstalkd", protocol: "beanstalk", library: "socket" };
+const MEILISEARCH: Shipped = Shipped { system: "meilisearch", protocol: "meilisearch", library: "socket" };
 const MONGODB: Shipped = Shipped { system: "mongodb", protocol: "mongodb", library: "pymongo" };
 const NATS: Shipped = Shipped { system: "nats-kv", protocol: "nats", library: "nats" };
 const OVSDB: Shipped = Shipped { system: "ovsdb", protocol: "ovsdb", library: "socket" };
