@@ -31,7 +31,7 @@ DEBIAN_MIRROR = "http://deb.debian.org/debian"
 DEBIAN_KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 # What is chosen for the oldest Python also runs on later ones.
-OLDEST_PYTHON = "3.9"
+OLDEST_PYTHON = "3.10"
 
 REGISTRIES = {"conda": "conda-forge", "pypi": "PyPI", "debian": "Debian", "npm": "npm"}
 

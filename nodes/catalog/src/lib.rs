@@ -44,9 +44,13 @@ const THIRD_PARTY: &[&str] = &[
     "seaweedfs",
 ];
 
+/// Small applications, each named after the library that it is built with.
+const APPLICATIONS: &[&str] = &["bullmq", "celery", "redis-py", "rq", "saq"];
+
 /// Returns the names of all systems, in the order in which they are listed.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    ReplicaKind::value_variants().iter().flat_map(|kind| kind.info().systems).chain(THIRD_PARTY).copied()
+    let replicas = ReplicaKind::value_variants().iter().flat_map(|kind| kind.info().systems);
+    replicas.chain(THIRD_PARTY).chain(APPLICATIONS).copied()
 }
 
 /// Returns the text of a system's file.

@@ -202,6 +202,7 @@ fn parsed_once(name: &str) -> Result<&'static System, SystemError> {
     // The lock is not held here, since a file may be like another. Two threads then parse one file, which does no harm.
     let mut system = system(text, &Origin::default()).expect("nodes/systems/*.toml are read by a test, so they parse");
     assert_eq!(system.name, name, "a built-in system has the name of its file");
+    system.expand_short_forms().expect("the same test expands them");
     system.replace_in_texts("{here}", programs::PLACEHOLDER, |_| substitute_plain);
 
     let system = &*Box::leak(Box::new(system));

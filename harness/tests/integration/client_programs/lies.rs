@@ -125,7 +125,9 @@ fn the_table_has_every_workload_of_every_program() {
     for name in grudge_nodes::systems::names() {
         let system = System::named(name).expect("the system is built in");
         let is_tested = |shipped: &&Shipped| System::named(shipped.system).is_ok_and(|it| it.client == system.client);
-        if system.client.is_empty() {
+
+        // A plan brings its own operations, which the liar does not know.
+        if system.client.is_empty() || system.workload.as_deref() == Some("plan") {
             continue;
         }
 
