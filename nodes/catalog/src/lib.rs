@@ -45,7 +45,21 @@ const THIRD_PARTY: &[&str] = &[
 ];
 
 /// Small applications, each named after the library that it is built with.
-const APPLICATIONS: &[&str] = &["bullmq", "celery", "redis-py", "rq", "saq"];
+const APPLICATIONS: &[&str] = &[
+    "apscheduler",
+    "asyncmy",
+    "bullmq",
+    "celery",
+    "dbutils",
+    "ioredis",
+    "portalocker",
+    "psycopg-pool",
+    "redis-py",
+    "redis-py-sync",
+    "rq",
+    "saq",
+    "taskiq-redis",
+];
 
 /// Returns the names of all systems, in the order in which they are listed.
 pub fn names() -> impl Iterator<Item = &'static str> {

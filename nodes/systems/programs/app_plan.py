@@ -1,6 +1,7 @@
 """What the users of the small applications do, and what they are promised. No plan knows a library or a fault."""
 
 from collections import Counter
+from itertools import pairwise
 from typing import Any
 
 from grudge import Check, Fail, Gen, History, HttpClient, Op, Plan, Violation
@@ -9,7 +10,7 @@ from grudge import Check, Fail, Gen, History, HttpClient, Op, Plan, Violation
 class User(HttpClient):
     """Each operation is one request to `/NAME/NUMBER`."""
 
-    reads = ("sent", "profile", "ledger")
+    reads = ("sent", "profile", "ledger", "turns")
 
     def invoke(self, op: Op) -> Any:
         answer = self.request("GET" if op.f in self.reads else "POST", f"/{op.f}/{op.value or 0}")
@@ -44,6 +45,13 @@ def payments_are_booked_once(history: History) -> None:
             raise Violation(f"payment {pay.value} has {debits} debits and {credits} credits", pay, audit)
 
 
+def turns_do_not_overlap(history: History) -> None:
+    audit = history.last("turns")
+    for (start, end), (next_start, _) in pairwise(audit.result):
+        if next_start < end:
+            raise Violation(f"a turn began at {next_start}, within the one from {start} to {end}", audit)
+
+
 # A web server hands mails to a queue, and a worker sends each at least once.
 mails = Plan(
     User,
@@ -66,4 +74,12 @@ payments = Plan(
     main=Gen.draw(lambda dice: Op("pay", dice.unique() + 1)),
     last=Gen.once(Op("ledger")),
     checks=[Check.invariant(payments_are_booked_once)],
+)
+
+# Web servers take turns under a lock. Each turn draws its start and its end from one counter.
+turns = Plan(
+    User,
+    main=Gen.repeat(Op("turn")),
+    last=Gen.once(Op("turns")),
+    checks=[Check.invariant(turns_do_not_overlap)],
 )

@@ -8,13 +8,14 @@ from redis.asyncio import BlockingConnectionPool, ConnectionPool, Redis
 
 
 async def main() -> None:
-    pool = BlockingConnectionPool if sys.argv[1] == "blocking" else ConnectionPool
-    db = Redis(connection_pool=pool(host="redis"))
+    is_blocking = sys.argv[1] == "blocking"
+    pool = BlockingConnectionPool(host="redis", timeout=None) if is_blocking else ConnectionPool(host="redis")
+    db = Redis(connection_pool=pool)
 
     async def profile(user: int) -> int:
         return int(await db.echo(user))
 
-    await serve_async(deadline=0.5 if pool is ConnectionPool else None, profile=profile)
+    await serve_async(deadline=None if is_blocking else 0.5, profile=profile)
 
 
 asyncio.run(main())
