@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use grudge_checkers_history::{Event, Kind, Operation, Process};
+use serde_json::Value;
 
 /// The times in which acknowledged writes may be lost, in nanoseconds. The starts and the ends both ascend.
 pub(super) struct Tolerance(Vec<RangeInclusive<u64>>);
@@ -36,7 +37,7 @@ impl Tolerance {
 
                 // A fault that was refused has not happened.
                 let was_refused = event.kind == Kind::Fail && event.value["unproven"] != true;
-                if !was_refused {
+                if !was_refused && !has_cut_only_clients(event) {
                     windows.push(start..=event.time);
                 }
             }
@@ -53,5 +54,37 @@ impl Tolerance {
         let acknowledged = write.completion.unwrap_or(write.invoke).time;
         let next = self.0.partition_point(|window| *window.end() < write.invoke.time);
         self.0.get(next).is_some_and(|window| *window.start() <= acknowledged)
+    }
+}
+
+/// Returns true for the receipt of a partition that has left all nodes in touch with each other. They then have no
+/// reason to lose anything.
+fn has_cut_only_clients(receipt: &Event) -> bool {
+    let is_of_clients = |link: &Value| link.as_str().is_some_and(|link| link.split('→').any(|end| end == "clients"));
+
+    let silent = receipt.value["evidence"]["links"]["silent"].as_array();
+    receipt.f == "start-partition" && silent.is_some_and(|links| !links.is_empty() && links.iter().all(is_of_clients))
+}
+
+#[cfg(test)]
+mod tests {
+    use grudge_checkers_history::csv;
+
+    use super::*;
+
+    /// Returns the number of the windows that a partition of these links opens.
+    fn windows(silent: &str) -> usize {
+        let receipt = format!(r#"{{"evidence":{{"links":{{"silent":[{silent}]}}}}}}"#).replace('"', "\"\"");
+        let text = format!(
+            "time,process,type,f,value\n5,nemesis,invoke,start-partition,\n6,nemesis,ok,start-partition,\"{receipt}\"\n"
+        );
+
+        let (history, _) = csv::read(text.as_bytes());
+        Tolerance::of(&history.events, Some(Duration::from_secs(1))).0.len()
+    }
+
+    #[test]
+    fn a_partition_that_only_cuts_off_the_clients_excuses_no_loss() {
+        assert_eq!([r#""n1→clients","clients→n1""#, r#""n1→clients","n1→n2""#].map(windows), [0, 1]);
     }
 }
