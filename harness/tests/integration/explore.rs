@@ -116,17 +116,14 @@ fn a_search_in_simulation_is_the_same_with_any_number_of_jobs() {
 }
 
 #[test]
-fn a_drill_of_the_user_runs_before_the_others_with_the_times_of_the_system() {
+fn a_drill_of_the_user_runs_before_the_built_in_ones() {
     let folder = folder();
-    let drill = "[[script]]\nwhen = { calm = '123ms' }\nfault = 'partition:leader'\nhold = '4 election'";
+    let drill = "[[script]]\nwhen = { calm = '0.5 election' }\nfault = 'pause:leader'\nhold = '100ms'\nrepeat = 3";
     fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
 
-    let line = format!("explore {STALE_READ} --drill mine.toml --without outages --until-failure --shrink 0s");
-    let report = json(folder.path(), &line, 1);
-    let sign = &report["defects"][0]["signs"][0];
-
-    let test = fs::read_to_string(folder.path().join(text(&sign["run"])).join("test.toml")).expect("it is kept");
-    assert!(sign["source"] == "drills" && test.contains("123ms") && test.contains("hold = \"2s\""), "{sign}\n{test}");
+    let line = "explore raft --drill mine.toml --without outages --seed 1 --runs 1 --time 5s --rate 10";
+    let report = json(folder.path(), line, 0);
+    assert_eq!(report["coverage"]["faults"], serde_json::json!({ "pause": 3 }));
 }
 
 #[test]

@@ -56,12 +56,12 @@ fn a_state_that_no_node_tells_proves_nothing() {
 fn the_traffic_shows_the_node_that_a_fault_of_the_leader_hits() {
     let pause = "{ when = { acknowledged = 20 }, hold = '200ms', fault.pause = 'leader' }";
     let Some(results) = results("correct", pause, "", 0) else { return };
-    assert_eq!(results["faults"][0]["nodes"], serde_json::json!(["n1"]), "{}", results["faults"]);
+    assert_eq!(results["faults"][0]["receipt"]["nodes"], serde_json::json!(["n1"]), "{}", results["faults"]);
 }
 
 #[test]
 fn a_fault_begins_at_the_node_that_receives_a_type_of_message() {
     let pause = "{ when = { received = 'forward', nth = 5 }, hold = '200ms', fault.pause = 'here' }";
     let Some(results) = results("correct", pause, "", 0) else { return };
-    assert_eq!(results["faults"][0]["nodes"], serde_json::json!(["n1"]), "{}", results["faults"]);
+    assert_eq!(results["faults"][0]["receipt"]["nodes"], serde_json::json!(["n1"]), "{}", results["faults"]);
 }

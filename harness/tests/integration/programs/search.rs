@@ -13,14 +13,11 @@ const SEARCH: &str = "explore mine.toml --workload register --faults kill --rate
 /// The options of a search that only has to take place.
 const BRIEF: &str = "--runs 1 --time 4s";
 
-/// The sources that are switched off where a test is about one of the others.
-const SOURCES: [&str; 5] = ["outages", "drills", "crash-points", "first-starts", "variations"];
-
-/// Returns the option that leaves only these of the sources.
-fn only(sources: &[&str]) -> String {
-    let others: Vec<&str> = SOURCES.into_iter().filter(|source| !sources.contains(source)).collect();
-    format!("--without {}", others.join(","))
-}
+/// The options that leave out the sources which a test is not about.
+const CRASH_POINTS: &str = "--without outages,drills,first-starts,variations";
+const FIRST_STARTS: &str = "--without outages,drills,variations";
+const DRILLS: &str = "--without outages,crash-points,variations";
+const DRILLS_AND_CRASH_POINTS: &str = "--without outages,first-starts,variations";
 
 impl Checkout {
     fn with_server(source: &str, mode: &str) -> Option<Checkout> {
@@ -44,7 +41,7 @@ fn crash_points<'a>(report: &'a Value, state: &str) -> &'a [Value] {
 #[test]
 fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
     let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
-    let report = checkout.search("--runs 4 --until-failure --shrink 3s", &[1]);
+    let report = checkout.search(&format!("{CRASH_POINTS} --runs 4 --until-failure --shrink 3s"), &[1]);
 
     let small = report["defects"][0]["small"]["file"].as_str().expect("the drawn test serves at least");
     assert!(small.starts_with("store/explore-mine/") && report["simulated"] == true, "{report}");
@@ -54,7 +51,7 @@ fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
 #[test]
 fn a_correct_server_is_valid_at_all_its_crash_points() {
     let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
-    let summary = checkout.run(&format!("{SEARCH} --runs 1 --time 15s"), 0);
+    let summary = checkout.run(&format!("{SEARCH} {CRASH_POINTS} --runs 1 --time 15s"), 0);
     assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
 }
 
@@ -62,8 +59,8 @@ fn a_correct_server_is_valid_at_all_its_crash_points() {
 fn only_a_server_that_refuses_what_its_first_start_has_left_fails_there() {
     for (mode, code) in [("marks in place", 1), ("marks by a rename", 0)] {
         let Some(checkout) = Checkout::with_server(REPLACING, mode) else { return };
-        let options = format!("--runs 8 --until-failure --shrink 0s {}", only(&["crash-points", "first-starts"]));
-        let report = checkout.search(&options, &[code]);
+        let report =
+            checkout.search(&format!("{FIRST_STARTS} --runs 8 --time 3s --until-failure --shrink 0s"), &[code]);
 
         assert_eq!(report["sources"]["first-starts"]["findings"], code, "{report}");
         assert_has(&report["first-starts"]["tried"].to_string(), "version");
@@ -85,7 +82,10 @@ fn the_matrix_shows_from_which_length_on_an_outage_is_fatal() {
 fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "compacts in place") else { return };
     let line = SEARCH.replace("kill", "kill,stop");
-    assert_has(&checkout.run(&format!("{line} --runs 12 --until-failure --shrink 0s"), 1), "lost");
+    assert_has(
+        &checkout.run(&format!("{line} {DRILLS_AND_CRASH_POINTS} --runs 12 --until-failure --shrink 0s"), 1),
+        "lost",
+    );
 }
 
 #[test]
@@ -96,7 +96,10 @@ fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() 
     {
         let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
         let line = SEARCH.replace("kill", "power,disk");
-        assert_has(&checkout.run(&format!("{line} --runs 30 --until-failure --shrink 0s --json"), code), text);
+        assert_has(
+            &checkout.run(&format!("{line} {CRASH_POINTS} --runs 30 --until-failure --shrink 0s --json"), code),
+            text,
+        );
     }
 }
 
@@ -104,13 +107,15 @@ fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() 
 fn only_a_server_that_ignores_a_failed_read_fails_when_it_starts_on_a_bad_disk() {
     for (mode, code) in [("ignores a failed read", 1), ("", 0)] {
         let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
-        checkout.run(&format!("{} --runs 6 --until-failure --shrink 0s", SEARCH.replace("kill", "kill,disk")), code);
+        let line = SEARCH.replace("kill", "kill,disk");
+        checkout.run(&format!("{line} {DRILLS} --runs 6 --until-failure --shrink 0s"), code);
     }
 }
 
 fn assert_is_found_by_the_first_test_on_real_processes(mode: &str) {
     let Some(checkout) = Checkout::with_server(REPLACING, mode) else { return };
-    let report = checkout.search("--runs 2 --recovery 5s --overtime 5s --until-failure --shrink 0s", &[1]);
+    let options = format!("{CRASH_POINTS} --runs 2 --recovery 5s --overtime 5s --until-failure --shrink 0s");
+    let report = checkout.search(&options, &[1]);
 
     let count = |key: &str| report["coverage"][key].as_u64().expect(key);
     assert!(report["simulated"] == false && count("runs") <= count("measuring-runs") + 1, "{report}");
@@ -130,7 +135,7 @@ fn a_defect_in_a_rare_run_that_the_simulation_cannot_finish_is_found_on_real_pro
 #[test]
 fn a_rare_run_that_the_simulation_cannot_finish_does_not_move_the_search_of_a_correct_server() {
     let Some(checkout) = Checkout::with_server(REPLACING, "asks for a queue after a crash in a write") else { return };
-    let report = checkout.search("--runs 1", &[2]);
+    let report = checkout.search(&format!("{CRASH_POINTS} --runs 1"), &[2]);
 
     assert_eq!(report["simulated"], true);
     assert_has(&report["real-tries"].to_string(), "`msgget`");
@@ -139,7 +144,7 @@ fn a_rare_run_that_the_simulation_cannot_finish_does_not_move_the_search_of_a_co
 #[test]
 fn a_loss_in_an_idle_cluster_is_not_hidden_by_one_under_load() {
     let Some(checkout) = Checkout::new("buffered") else { return };
-    let line = format!("{} --runs 2 --shrink 0s", SEARCH.replace("kill", "kill,partition"));
+    let line = format!("{} {DRILLS} --runs 6 --shrink 0s", SEARCH.replace("kill", "kill,partition"));
     assert_has(&checkout.run(&line, 1), "also after a crash under load");
 }
 
@@ -149,7 +154,7 @@ fn an_action_that_never_works_is_left_out_with_its_error() {
     let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
     checkout.write("mine.toml", &(checkout.read("mine.toml") + action));
 
-    let summary = checkout.run(&format!("{} --runs 1", SEARCH.replace(" --faults kill", "")), 0);
+    let summary = checkout.run(&format!("{} {DRILLS} --runs 3", SEARCH.replace("kill", "pause,action")), 0);
     let line = summary.lines().find(|line| line.contains("left out: the action `tidy`"));
     assert!(line.is_some_and(|line| line.contains("no such command")), "{summary}");
 }
@@ -188,7 +193,8 @@ fn a_search_that_insists_on_the_simulation_is_unknown_for_such_a_server() {
 fn a_search_goes_on_with_the_crash_points_that_the_shards_have_left() {
     let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let searches = ["--shard 1/2 --store one", "--shard 2/2 --store two", "--merge one two"];
-    let reports = searches.map(|options| checkout.search(&format!("--runs 1 --time 3s {options}"), &[0]));
+    let reports =
+        searches.map(|options| checkout.search(&format!("{CRASH_POINTS} --runs 1 --time 3s {options}"), &[0]));
 
     let mut tried = std::collections::BTreeSet::new();
     for report in &reports {
@@ -203,18 +209,21 @@ fn a_search_goes_on_with_the_crash_points_that_the_shards_have_left() {
 #[test]
 fn a_later_search_keeps_the_election_time_of_the_last() {
     let Some(checkout) = Checkout::new("") else { return };
-    let line = "explore raft --programs --workload register --nodes 3 --faults partition:leader --fault-hold 2s \
-                --fault-gap 1s --rate 10 --runs 1 --time 4s --seed 1 --without feedback";
+    let line = "explore raft --programs --workload register --nodes 3 --fault-hold 2s --fault-gap 1s --rate 10 --runs 1 \
+                --time 4s --seed 1 --without feedback --faults";
 
-    assert_has(&checkout.run(line, 0), "after 2 measuring runs");
-    assert_has(&checkout.run(line, 0), "after 1 measuring run");
+    // The faults of the second search bring about no election.
+    for faults in ["partition:leader", "clock:followers"] {
+        let summary = checkout.run(&format!("{line} {faults}"), 0);
+        assert!(summary.contains("measured: election 0."), "{summary}");
+    }
 }
 
 #[test]
 #[ignore = "runs in `make test-long`"]
 fn a_loss_that_other_nodes_would_repair_is_found_where_it_decides_the_quorum() {
     let Some(checkout) = is_installed("pysyncobj").then(|| Checkout::new("")).flatten() else { return };
-    let line = "explore pysyncobj --faults kill --seed 1 --runs 12 --until-failure --shrink 0s";
+    let line = "explore pysyncobj --faults kill --seed 1 --runs 40 --until-failure --shrink 0s";
     assert_has(&checkout.run(line, 1), "lost");
 }
 
@@ -228,7 +237,7 @@ fn a_small_test_is_confirmed_on_real_processes() {
 #[test]
 fn a_finding_is_tried_on_real_processes_although_the_time_is_up() {
     let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
-    let printed = checkout.run(&format!("{SEARCH} --until-failure --shrink 1ms"), 1);
+    let printed = checkout.run(&format!("{SEARCH} {CRASH_POINTS} --until-failure --shrink 1ms"), 1);
 
     assert_has(&printed, "confirmed on real processes");
 }

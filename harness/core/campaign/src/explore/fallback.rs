@@ -6,7 +6,8 @@
 //! A simulated run is given up if 4 s of it take more than 30 s, and longer than the control took. A real run is
 //! inconclusive if its operations only time out after the faults, while it shares processors that are over 95% busy.
 //!
-//! The simulation is also left if it cannot finish the control, or needs over a minute for 4 s of it. A search
+//! The simulation is also left if it cannot finish the control, needs over a minute for 4 s of it, or is
+//! [dearer](Expense) than real processes. A search
 //! that has moved reports only its runs on real processes. If it had halted at a spinning thread, and the real try
 //! misses a fault or cannot be checked, the search is inconclusive.
 
@@ -29,6 +30,9 @@ const MAX_HALTS: u64 = 3;
 const MAX_SUSPECTS: usize = 2;
 /// A run that the end of the search cuts short is a suspect if it has taken this long, and twice as long as any other.
 const MIN_OVERDUE: Duration = Duration::from_secs(10);
+
+/// The first so many outages tell which world is cheaper.
+const OUTAGES_COMPARED: u32 = 3;
 
 /// The reason why a system has to be searched in another world.
 pub struct Obstacle {
@@ -56,6 +60,17 @@ struct BegunRun {
     began: Instant,
 }
 
+/// The cost of the first outages, beside their length.
+///
+/// Programs compute as much in either world. The simulation adds its work on each of their system calls, and real
+/// processes add the time in which they wait. That work is declared and not measured, so a busy machine does not decide.
+#[derive(Default)]
+struct Expense {
+    runs: u32,
+    work: Duration,
+    length: Duration,
+}
+
 /// The runs of a search that the simulation could not judge.
 #[derive(Default)]
 pub(super) struct Halts {
@@ -66,6 +81,7 @@ pub(super) struct Halts {
     /// The runs that have not ended, by their labels.
     under_way: BTreeMap<usize, BegunRun>,
     longest_run: Duration,
+    outages: Expense,
 }
 
 impl Halts {
@@ -76,6 +92,20 @@ impl Halts {
     pub(super) fn note_end(&mut self, job: &Job, took: Duration) {
         self.under_way.remove(&job.label);
         self.longest_run = self.longest_run.max(took);
+    }
+
+    /// Notes the work and the length of a run with a single fault under little load.
+    pub(super) fn note_outage(&mut self, work: Duration, length: Duration) {
+        let outages = &mut self.outages;
+        outages.runs += 1;
+        outages.work += work;
+        outages.length += length;
+
+        if outages.runs == OUTAGES_COMPARED && outages.work > outages.length {
+            let factor = outages.work.div_duration_f64(outages.length);
+            let reason = format!("the nodes make so many system calls that it takes {factor:.1} times as long");
+            self.obstacle.get_or_insert_with(|| Obstacle::new(&reason));
+        }
     }
 
     /// Notes that the runs which are under way have been cut short.
@@ -168,6 +198,18 @@ mod tests {
     fn rare_halts_are_suspects_and_do_not_end_the_simulation() {
         let halts = halts_of(&[HaltCause::GivenUp, HaltCause::Limit]);
         assert_eq!((halts.suspects.len(), halts.ends_simulation()), (2, false));
+    }
+
+    #[test]
+    fn the_simulation_is_left_if_its_first_outages_cost_more_than_waiting_for_them() {
+        let is_left = |seconds_of_work: &[u64]| {
+            let mut halts = Halts::default();
+            for seconds in seconds_of_work {
+                halts.note_outage(Duration::from_secs(*seconds), Duration::from_secs(14));
+            }
+            halts.ends_simulation()
+        };
+        assert_eq!([is_left(&[20, 20, 20]), is_left(&[20, 5, 5, 100])], [true, false]);
     }
 
     #[test]

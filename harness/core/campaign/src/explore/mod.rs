@@ -166,7 +166,7 @@ impl Exploration<'_> {
 
         let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
         if let Some(reason) = &not_simulated {
-            tracing::warn!("the search uses real processes, since the simulation fails: {reason}");
+            tracing::warn!("the search uses real processes, and not the simulation: {reason}");
             (self.on_progress)(Progress::Measuring);
         }
 

@@ -35,6 +35,8 @@ pub(super) struct Sample {
 pub(super) struct CallOnFile {
     pub(super) call: FileCall,
     pub(super) file: String,
+    /// Set if nodes also make it later, while they serve.
+    pub(super) is_routine: bool,
 }
 
 /// A place, as one run has shown it.
@@ -142,8 +144,13 @@ pub(super) fn take_calls_of_first_start(
         if let What::Cue(Cue::File(call, file)) = happening.what
             && seen.insert((call, file.clone()))
         {
-            calls.push(CallOnFile { call, file });
+            calls.push(CallOnFile { call, file, is_routine: false });
         }
+    }
+
+    let later: BTreeSet<(FileCall, &str)> = timeline.iter().filter_map(Happening::call_on_file).collect();
+    for early in &mut calls {
+        early.is_routine = later.contains(&(early.call, &early.file));
     }
     calls
 }

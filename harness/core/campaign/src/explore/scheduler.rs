@@ -1,8 +1,9 @@
 //! Shares the time of a search among its [sources](super::sources), and keeps the account of each.
 //!
-//! This is stride scheduling (Waldspurger and Weihl, 1995): each source has a clock that advances by the cost of its runs
-//! divided by its share, and the one whose clock is furthest behind draws the next test. A source whose last runs have
-//! reached new [sites](super::sites) gets up to twice its share.
+//! This is weighted fair queueing (Demers, Keshav and Shenker, 1989): each source has a clock that advances by the cost of
+//! its runs divided by its share, and the one whose clock would be earliest after its next run draws that. So a source with
+//! a small share does not get even its first run until the others have had theirs. A source whose last runs have reached
+//! new [sites](super::sites) gets up to twice its share.
 //!
 //! The cost of a run is the one that its [world declares](grudge_lab::Trial::work), so that a search in simulation is the
 //! same on every machine.
@@ -22,7 +23,9 @@ const WEIGHT_OF_FAILURE: u32 = 3;
 #[derive(Default)]
 pub(super) struct Scheduler {
     accounts: BTreeMap<SourceName, Account>,
-    /// The clock of the source that has last had its turn.
+    /// The sources that have asked for the last turn.
+    waiting: Vec<SourceName>,
+    /// The latest time on its own clock at which a source has begun a turn.
     now: Duration,
     /// The cost of the last run, which stands in for that of a source without any.
     last_cost: Duration,
@@ -71,27 +74,39 @@ impl Scheduler {
     /// Gives the next turn to one of the sources with these claims; of equals to the first.
     pub(super) fn choose(&mut self, claims: &[(SourceName, Claim)], rewards_news: bool) -> Option<Turn> {
         // A source cannot save up the time in which it has had nothing to offer.
-        for (source, _) in claims {
+        for (source, _) in claims.iter().filter(|(source, _)| !self.waiting.contains(source)) {
             let account = self.accounts.entry(*source).or_default();
             account.clock = account.clock.max(self.now);
         }
+        self.waiting = claims.iter().map(|(source, _)| *source).collect();
 
-        let urgency = |(source, claim): &&(SourceName, Claim)| (*claim != Claim::First, self.accounts[source].clock);
-        let &(source, claim) = claims.iter().min_by_key(urgency)?;
-        let account = self.accounts.get_mut(&source).expect("it has just been opened");
+        let mut turns = Vec::new();
+        for &(source, claim) in claims {
+            match claim {
+                Claim::First => return Some(Turn { source, weight: u32::MAX, estimate: Duration::ZERO }),
+                Claim::Share(share) => turns.push(self.turn_of(source, share, rewards_news)),
+            }
+        }
 
-        let Claim::Share(share) = claim else {
-            return Some(Turn { source, weight: u32::MAX, estimate: Duration::ZERO });
-        };
-        self.now = account.clock;
-
-        let news = account.recent.iter().filter(|has_news| **has_news && rewards_news).count();
-        let weight = share * (RECENT_RUNS + news) as u32;
-        let estimate = account.cost.checked_div(account.tally.runs as u32).unwrap_or(self.last_cost);
+        let end_of = |turn: &Turn| self.accounts[&turn.source].clock + turn.estimate / turn.weight;
+        let turn = turns.into_iter().min_by_key(end_of)?;
+        let account = self.accounts.entry(turn.source).or_default();
+        self.now = self.now.max(account.clock);
 
         // Even a run that costs nothing uses up its turn.
-        account.clock += estimate / weight + Duration::from_nanos(1);
-        Some(Turn { source, weight, estimate })
+        account.clock += turn.estimate / turn.weight + Duration::from_nanos(1);
+        Some(turn)
+    }
+
+    fn turn_of(&self, source: SourceName, share: u32, rewards_news: bool) -> Turn {
+        let account = &self.accounts[&source];
+        let news = account.recent.iter().filter(|has_news| **has_news && rewards_news).count();
+
+        Turn {
+            source,
+            weight: share * (RECENT_RUNS + news) as u32,
+            estimate: account.cost.checked_div(account.tally.runs as u32).unwrap_or(self.last_cost),
+        }
     }
 
     /// Takes back a turn for which its source has had no test.
@@ -161,6 +176,20 @@ mod tests {
     #[test]
     fn a_source_whose_runs_all_fail_does_not_take_the_budget() {
         assert!(turns_of_outages(&CLAIMS, &Bill { has_failed: true, ..costing(1_000) }).abs_diff(150) < 3);
+    }
+
+    #[test]
+    fn a_small_share_waits_for_its_first_turn_but_gets_it() {
+        let claims = [(SourceName::Outages, Claim::Share(8)), (SourceName::Storms, Claim::Share(1))];
+        let mut scheduler = Scheduler { last_cost: Duration::from_secs(1), ..Scheduler::default() };
+
+        let first_storm = (0..20).position(|_| {
+            let turn = scheduler.choose(&claims, true).expect("there are claims");
+            let source = turn.source;
+            scheduler.settle(turn, &costing(1_000));
+            source == SourceName::Storms
+        });
+        assert_eq!(first_storm, Some(7));
     }
 
     #[test]

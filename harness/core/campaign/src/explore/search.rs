@@ -159,6 +159,11 @@ impl<'a> Search<'a> {
         if let Some(halt) = essence.halt.as_ref().filter(|_| !interrupt::requested()) {
             self.note_halt(halt, &essence.spec);
         }
+
+        let may_move = self.settings.has_fallback && self.discoveries.is_empty() && essence.symptoms.is_empty();
+        if may_move && source == Some(SourceName::Outages) {
+            self.halts.note_outage(essence.work, essence.length);
+        }
         self.learn(essence, source)
     }
 

@@ -275,8 +275,9 @@ impl SearchSpace {
             let selector =
                 if matches!(selector, FaultSelector::On(_)) { selector } else { FaultSelector::Any(selector.kind()) };
             let changes_members = matches!(&selector, FaultSelector::On(Fault::Action(it)) if it.name == MEMBER_ACTION);
-            let is_possible =
-                (self.fewest_nodes() > 1 || !selector.needs_two_nodes()) && (is_named || !changes_members);
+            let needs_peer = selector.needs_two_nodes()
+                || !is_named && matches!(selector, FaultSelector::Any(FaultKind::Reset | FaultKind::Packets));
+            let is_possible = (self.fewest_nodes() > 1 || !needs_peer) && (is_named || !changes_members);
 
             self.may_cut_clients |= has_client_links && selector == FaultSelector::Any(FaultKind::Partition);
             if is_possible && !self.faults.contains(&selector) {
@@ -584,6 +585,15 @@ impl SearchSpace {
         let rate = plain.rate.map_or(LIGHT_RATE, |rate| rate.min(LIGHT_RATE));
         let light = self.with_overrides(TestSpec { concurrency, rate: Some(rate), ..plain.clone() });
         self.if_supported(light).unwrap_or(plain)
+    }
+
+    /// Gives a test at least this rate, unless the user has chosen one. An application keeps its usual rate, since each
+    /// of its operations passes through several services, and may leave work in a queue.
+    pub(super) fn with_rate_of_at_least(&self, least: f64, spec: TestSpec) -> TestSpec {
+        if self.is_fixed() || self.is_application() {
+            return spec;
+        }
+        self.with_overrides(TestSpec { rate: spec.rate.map(|rate| rate.max(least)), ..spec })
     }
 
     /// Returns the number of the nodes of a test that have workers. Most nodes of an application serve no clients.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use grudge_lab::{Observations, role_after};
+use grudge_linux::disk::FileCall;
 use grudge_nodes::replica::ReplicaEvent;
 use grudge_nodes::replica::failpoint::Failpoint;
 use grudge_nodes::runtime::sim::{Activity, ActivityKind};
@@ -30,6 +31,14 @@ pub(super) struct Happening {
 }
 
 impl Happening {
+    /// Returns the call and the pattern of its file, if it is such a call.
+    pub(super) fn call_on_file(&self) -> Option<(FileCall, &str)> {
+        match &self.what {
+            What::Cue(Cue::File(call, file)) => Some((*call, file)),
+            _ => None,
+        }
+    }
+
     /// Returns true if its node has become leader.
     pub(super) fn is_election(&self) -> bool {
         matches!(self.what, What::Cue(Cue::Observed(Observation::Role(ObservedRole::Leader))))

@@ -136,5 +136,5 @@ fn with_full_load(spec: TestSpec, space: &SearchSpace) -> TestSpec {
     }
 
     let concurrency = spec.concurrency.max(space.plain_test_of(spec.nodes).concurrency);
-    space.with_overrides(TestSpec { concurrency, rate: spec.rate.map(|rate| rate.max(MIN_RATE)), ..spec })
+    space.with_rate_of_at_least(MIN_RATE, space.with_overrides(TestSpec { concurrency, ..spec }))
 }

@@ -107,13 +107,14 @@ impl Source for FirstStarts {
             return;
         }
 
-        // A loss of power can leave all that a kill can, and a file is most at risk once another names it.
+        // A file is most at risk once another names it, and routine calls have crash points of their own.
         let mut calls: Vec<&CallOnFile> = run.calls_of_first_start.iter().take(MAX_CALLS).collect();
-        calls.sort_by_key(|it| matches!(it.call, FileCall::Write | FileCall::Unlink));
+        calls.sort_by_key(|it| (it.is_routine, matches!(it.call, FileCall::Write | FileCall::Unlink)));
 
+        // A loss of power comes first, since it can leave all that a kill can.
         let mut number = 0;
         for crash in known.space.crashes_at_calls().into_iter().rev() {
-            for CallOnFile { call, file } in &calls {
+            for CallOnFile { call, file, .. } in &calls {
                 let Ok(file) = FilePattern::try_from(file.clone()) else { continue };
 
                 number += 1;

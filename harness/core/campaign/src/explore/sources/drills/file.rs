@@ -136,7 +136,7 @@ impl DrillFile {
             spec = space.preferring(workload, spec);
         }
         if let Some(least) = self.rate {
-            spec.rate = spec.rate.map(|rate| rate.max(least));
+            spec = space.with_rate_of_at_least(least, spec);
         }
         if let Some(bytes) = self.value_size {
             spec = space.with_values_of(bytes, spec);

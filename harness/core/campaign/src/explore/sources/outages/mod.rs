@@ -30,7 +30,7 @@ use crate::suite::shard::Shard;
 
 /// The lengths of the outages in seconds, each with what it adds to the rank of its row. The middle one shows most of
 /// what the others do.
-const LENGTHS: [(u64, u32); 3] = [(1, 5), (10, 0), (60, 3)];
+const LENGTHS: [(u64, u32); 3] = [(1, 3), (10, 0), (60, 3)];
 
 /// So many outages come before all other tests. They include a restart and the loss of the leader.
 const MEASURING: usize = 3;

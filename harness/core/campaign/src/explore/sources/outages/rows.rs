@@ -16,13 +16,16 @@ use rand_chacha::ChaCha8Rng;
 use crate::explore::space::SearchSpace;
 
 /// The kinds that take a node out of its cluster, in the order of the table. The lower its rank, the sooner one is tried.
-const RANKS: [(FaultKind, u32); 8] = [
+/// A search has an upgrade only if its user has asked for one.
+const RANKS: [(FaultKind, u32); 10] = [
     (FaultKind::Kill, 0),
     (FaultKind::Partition, 1),
     (FaultKind::Power, 1),
     (FaultKind::Pause, 2),
     (FaultKind::Reset, 2),
     (FaultKind::Stop, 3),
+    (FaultKind::Upgrade, 1),
+    (FaultKind::Downgrade, 2),
     (FaultKind::Action, 3),
     (FaultKind::Disk, 3),
 ];
@@ -52,7 +55,6 @@ impl Row {
 
 /// Returns the rows that a test of the search can have.
 pub(super) fn all(space: &SearchSpace) -> Vec<Row> {
-    let targets = targets(space);
     let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
 
     let mut selectors: Vec<&FaultSelector> = space.faults.iter().collect();
@@ -68,7 +70,10 @@ pub(super) fn all(space: &SearchSpace) -> Vec<Row> {
             continue;
         }
 
-        for (target, place) in targets.iter().zip(0..) {
+        // The replicas of a cluster are alike, but the services of an application differ in how many others need them.
+        let places = (0..).step_by(if space.is_application() { 2 } else { 1 });
+
+        for (target, place) in targets(space, kind).iter().zip(places) {
             for (fault, later) in forms(kind, target, &mut rng).into_iter().zip(0..) {
                 rows.push(Row { name: name_of(&fault), target: target.clone(), fault, rank: rank + place + later });
             }
@@ -79,8 +84,8 @@ pub(super) fn all(space: &SearchSpace) -> Vec<Row> {
     rows
 }
 
-/// Returns the targets as `--faults` names them, the most promising first.
-fn targets(space: &SearchSpace) -> Vec<String> {
+/// Returns the targets of a kind of fault as `--faults` names them, the most promising first.
+fn targets(space: &SearchSpace, kind: FaultKind) -> Vec<String> {
     let nodes = space.fewest_nodes();
     let mut roles = space.system.roles.named(nodes);
     roles.retain(|role| !role.nodes.is_empty());
@@ -88,7 +93,9 @@ fn targets(space: &SearchSpace) -> Vec<String> {
     if roles.is_empty() {
         let targets: &[&str] = match nodes {
             1 => &["all"],
-            _ if space.has_leader() => &["leader", "all", "followers"],
+            // Nodes that all go down have only their disks left. Otherwise a leader without its quorum shows more.
+            _ if space.has_leader() && kind.about().keeps_down => &["leader", "all", "followers"],
+            _ if space.has_leader() => &["leader", "followers", "all"],
             _ => &["one", "all"],
         };
         return targets.iter().map(|&target| target.to_owned()).collect();
