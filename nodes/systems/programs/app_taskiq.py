@@ -1,6 +1,7 @@
 """Mails through Taskiq and a stream of Redis. The argument is `web` or `worker`."""
 
 import asyncio
+import logging
 import sys
 from contextlib import suppress
 
@@ -50,4 +51,5 @@ async def main() -> None:
     await (run_receiver_task(broker) if sys.argv[1] == "worker" else serve_async(mail=mail, sent=sent))
 
 
+logging.basicConfig(level=logging.INFO)
 asyncio.run(main())
