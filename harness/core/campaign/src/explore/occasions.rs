@@ -177,7 +177,7 @@ fn likeliest_occasion(cue: &Cue, samples: &[Sample]) -> Occasion {
 }
 
 /// Returns a sample for the time before the first fault, and for the beginning and the end of each fault.
-pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
+pub(super) fn samples(timeline: &[Happening], first_success: Option<Duration>, scale: TimeScale) -> Vec<Sample> {
     let sample = |occasion, times: Range<Duration>, node: Option<usize>| {
         let first = timeline.partition_point(|happening| happening.at < times.start);
         let during = timeline[first..].iter().take_while(|happening| happening.at < times.end);
@@ -191,8 +191,9 @@ pub(super) fn samples(timeline: &[Happening], scale: TimeScale) -> Vec<Sample> {
         Sample { occasion, cues: distinct.into_iter().cloned().collect() }
     };
 
-    let calm = CALM_BEGINS..first_fault(timeline);
-    let mut samples = vec![sample(Occasion::Calm, calm, None)];
+    // Nodes that cannot be asked for their leader hold their first election during the run, which is no routine.
+    let calm = first_success.unwrap_or(Duration::MAX).max(CALM_BEGINS)..first_fault(timeline);
+    let mut samples = Vec::from_iter((!calm.is_empty()).then(|| sample(Occasion::Calm, calm, None)));
 
     let window = RECOVERIES_PER_OCCASION * scale.recovery();
     let mut last_begin = None;

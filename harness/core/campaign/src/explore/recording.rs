@@ -167,7 +167,7 @@ impl Recording {
         let outage = self.judgements.iter().find(|it| it.finding && it.class == Some(FailureClass::Liveness));
         let faults = self.judgements.iter().find(|record| CheckId::Faults.made(record));
         let snapshot_every = snapshots::interval(&self);
-        let samples = occasions::samples(&self.timeline, scale);
+        let samples = occasions::samples(&self.timeline, self.first_success, scale);
         let sightings = occasions::sightings(&self, &samples);
         let length = self.length();
 

@@ -66,9 +66,9 @@ fn faults_of_messages(sketch: &mut Sketch<'_>, effects: &[MessageEffect]) -> Vec
     if effects.contains(&MessageEffect::Delay) {
         // A share of all messages would hardly ever hit one of an election or of a catch-up.
         for kind in sketch.palette.cues.rare_messages() {
-            if sketch.chance(50) {
+            if sketch.chance(70) {
                 let late = forms::late_messages(kind, sketch.elections(50, 300));
-                faults.push(MessageFault { share: share(sketch, 25, 60), ..late });
+                faults.push(MessageFault { share: share(sketch, 30, 80), ..late });
             }
         }
 
