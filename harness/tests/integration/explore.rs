@@ -121,7 +121,7 @@ fn a_drill_of_the_user_runs_before_the_built_in_ones() {
     let drill = "[[script]]\nwhen = { calm = '0.5 election' }\nfault = 'pause:leader'\nhold = '100ms'\nrepeat = 3";
     fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
 
-    let line = "explore raft --drill mine.toml --without outages --seed 1 --runs 1 --time 5s --rate 10";
+    let line = "explore raft --drill mine.toml --sources drills --seed 1 --runs 1 --time 5s --rate 10";
     let report = json(folder.path(), line, 0);
     assert_eq!(report["coverage"]["faults"], serde_json::json!({ "pause": 3 }));
 }
@@ -211,7 +211,7 @@ fn a_fault_of_messages_that_hits_none_is_not_proven_in_simulation() {
 
 #[test]
 fn a_search_loses_delays_and_repeats_each_type_of_messages() {
-    let line = "explore raft --seed 1 --workload register --nodes 3 --rate 10 --runs 8 --time 15s";
+    let line = "explore raft --seed 1 --workload register --nodes 3 --rate 10 --sources messages --runs 4 --time 15s";
     let report = json(folder().path(), line, 0);
 
     let tried = report["message-faults"]["tried"].to_string();

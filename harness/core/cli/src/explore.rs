@@ -6,7 +6,7 @@ use anyhow::Context;
 use clap::Args;
 use grudge_campaign::explore::{
     AsPrograms, DrillFile, Exploration, Mechanism, Obstacle, Progress, SearchEnd, SearchReport, SearchRequest,
-    StoredSearch,
+    SourceName, StoredSearch,
 };
 use grudge_campaign::suite::shard::Shard;
 use grudge_reports::terminal;
@@ -81,6 +81,9 @@ pub(super) struct ExploreArgs {
     /// Neither read nor write the corpus of earlier searches in the store
     #[arg(long, help_heading = SEARCH)]
     pub(super) fresh: bool,
+    /// Draw tests only from these sources [default: all]
+    #[arg(long, value_name = "SOURCE,…", value_delimiter = ',', help_heading = SEARCH)]
+    pub(super) sources: Vec<SourceName>,
     /// Also run the scripts in these files, whose times may be multiples of the system's `election` and `ttl`
     #[arg(long = "drill", value_name = "FILE", help_heading = SEARCH)]
     pub(super) drills: Vec<PathBuf>,
@@ -153,6 +156,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         until_failure: args.until_failure,
         shrink: args.shrink.map(SignedDuration::unsigned_abs),
         without: &args.without,
+        sources: &args.sources,
         drills: &drills,
         fresh: args.fresh,
         store: &args.store,

@@ -13,11 +13,7 @@ const SEARCH: &str = "explore mine.toml --workload register --faults kill --rate
 /// The options of a search that only has to take place.
 const BRIEF: &str = "--runs 1 --time 4s";
 
-/// The options that leave out the sources which a test is not about.
-const CRASH_POINTS: &str = "--without outages,drills,first-starts,variations";
-const FIRST_STARTS: &str = "--without outages,drills,variations";
-const DRILLS: &str = "--without outages,crash-points,variations";
-const DRILLS_AND_CRASH_POINTS: &str = "--without outages,first-starts,variations";
+const CRASH_POINTS: &str = "--sources crash-points";
 
 impl Checkout {
     fn with_server(source: &str, mode: &str) -> Option<Checkout> {
@@ -59,8 +55,7 @@ fn a_correct_server_is_valid_at_all_its_crash_points() {
 fn only_a_server_that_refuses_what_its_first_start_has_left_fails_there() {
     for (mode, code) in [("marks in place", 1), ("marks by a rename", 0)] {
         let Some(checkout) = Checkout::with_server(REPLACING, mode) else { return };
-        let report =
-            checkout.search(&format!("{FIRST_STARTS} --runs 8 --time 3s --until-failure --shrink 0s"), &[code]);
+        let report = checkout.search("--sources first-starts --runs 3 --until-failure --shrink 0s", &[code]);
 
         assert_eq!(report["sources"]["first-starts"]["findings"], code, "{report}");
         assert_has(&report["first-starts"]["tried"].to_string(), "version");
@@ -70,7 +65,7 @@ fn only_a_server_that_refuses_what_its_first_start_has_left_fails_there() {
 #[test]
 fn the_matrix_shows_from_which_length_on_an_outage_is_fatal() {
     let Some(checkout) = Checkout::with_server(REPLACING, "has a lease") else { return };
-    let line = format!("{} --runs 3 --shrink 0s", SEARCH.replace("kill", "pause"));
+    let line = format!("{} --sources outages --shrink 0s", SEARCH.replace("kill", "pause"));
 
     let summary = checkout.run(&line, 1);
     let row =
@@ -83,7 +78,7 @@ fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "compacts in place") else { return };
     let line = SEARCH.replace("kill", "kill,stop");
     assert_has(
-        &checkout.run(&format!("{line} {DRILLS_AND_CRASH_POINTS} --runs 12 --until-failure --shrink 0s"), 1),
+        &checkout.run(&format!("{line} --sources drills,crash-points --runs 12 --until-failure --shrink 0s"), 1),
         "lost",
     );
 }
@@ -97,7 +92,10 @@ fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() 
         let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
         let line = SEARCH.replace("kill", "power,disk");
         assert_has(
-            &checkout.run(&format!("{line} {CRASH_POINTS} --runs 30 --until-failure --shrink 0s --json"), code),
+            &checkout.run(
+                &format!("{line} --sources drills,crash-points --runs 30 --until-failure --shrink 0s --json"),
+                code,
+            ),
             text,
         );
     }
@@ -108,7 +106,7 @@ fn only_a_server_that_ignores_a_failed_read_fails_when_it_starts_on_a_bad_disk()
     for (mode, code) in [("ignores a failed read", 1), ("", 0)] {
         let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
         let line = SEARCH.replace("kill", "kill,disk");
-        checkout.run(&format!("{line} {DRILLS} --runs 6 --until-failure --shrink 0s"), code);
+        checkout.run(&format!("{line} --sources drills --runs 6 --until-failure --shrink 0s"), code);
     }
 }
 
@@ -144,7 +142,7 @@ fn a_rare_run_that_the_simulation_cannot_finish_does_not_move_the_search_of_a_co
 #[test]
 fn a_loss_in_an_idle_cluster_is_not_hidden_by_one_under_load() {
     let Some(checkout) = Checkout::new("buffered") else { return };
-    let line = format!("{} {DRILLS} --runs 6 --shrink 0s", SEARCH.replace("kill", "kill,partition"));
+    let line = format!("{} --sources drills --runs 4 --shrink 0s", SEARCH.replace("kill", "kill,partition"));
     assert_has(&checkout.run(&line, 1), "also after a crash under load");
 }
 
@@ -154,7 +152,7 @@ fn an_action_that_never_works_is_left_out_with_its_error() {
     let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
     checkout.write("mine.toml", &(checkout.read("mine.toml") + action));
 
-    let summary = checkout.run(&format!("{} {DRILLS} --runs 3", SEARCH.replace("kill", "pause,action")), 0);
+    let summary = checkout.run(&format!("{} --sources outages --runs 4", SEARCH.replace("kill", "pause,action")), 0);
     let line = summary.lines().find(|line| line.contains("left out: the action `tidy`"));
     assert!(line.is_some_and(|line| line.contains("no such command")), "{summary}");
 }

@@ -68,7 +68,9 @@ impl FrontEnds {
         folder: &Path,
     ) -> Result<Option<FrontEnds>, Failure> {
         let AsPrograms { world, request } = match settings.as_programs {
-            Some(as_programs) if !settings.without.contains(&Mechanism::FrontEnds) => as_programs,
+            Some(as_programs) if settings.sources.is_empty() && !settings.without.contains(&Mechanism::FrontEnds) => {
+                as_programs
+            }
             _ => return search.run(lab, u64::MAX).map(|()| None),
         };
 

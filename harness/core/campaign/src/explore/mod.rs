@@ -69,7 +69,7 @@ use real_try::RealTry;
 use recording::Recording;
 pub use report::SearchReport;
 use search::Search;
-pub use sources::DrillFile;
+pub use sources::{DrillFile, SourceName};
 use space::SearchSpace;
 pub use space::{LeftOut, SearchRequest};
 pub use stored::StoredSearch;
@@ -101,6 +101,8 @@ pub struct Exploration<'a> {
     /// The time for shrinking and explaining; a part of the budget if absent.
     pub shrink: Option<Duration>,
     pub without: &'a [Mechanism],
+    /// The only sources of its tests; all if there are none.
+    pub sources: &'a [SourceName],
     /// The user's own drills.
     pub drills: &'a [DrillFile],
     /// Set to neither read nor write the corpus of the store.
@@ -290,7 +292,7 @@ impl Exploration<'_> {
 
         let without = self.switched_off(&space);
         let known = Knowledge::new(space, corpus, &without, self.budget);
-        let planner = Planner::new(known, self.own_shard(), self.drills);
+        let planner = Planner::new(known, self);
 
         let mut search = Search::new(self, planner, folder, corpus_file, began);
         if let Some(control) = control {

@@ -6,13 +6,12 @@ use grudge_testbed::spec::TestSpec;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::Mechanism;
 use super::chance::draw_seed;
 use super::knowledge::Knowledge;
 use super::recording::Essence;
 use super::scheduler::{Bill, Scheduler, SourceTally, Turn};
-use super::sources::{self, Claim, DrillFile, Source, SourceName, SourceReports, TestId};
-use crate::suite::shard::Shard;
+use super::sources::{self, Claim, Source, SourceName, SourceReports, TestId};
+use super::{Exploration, Mechanism};
 
 pub(super) struct Planner {
     pub(super) known: Knowledge,
@@ -24,10 +23,9 @@ pub(super) struct Planner {
 }
 
 impl Planner {
-    /// Creates the planner of a shard, with the user's own drills.
-    pub(super) fn new(mut known: Knowledge, shard: Shard, drills: &[DrillFile]) -> Planner {
+    pub(super) fn new(mut known: Knowledge, settings: &Exploration<'_>) -> Planner {
         let mut rng = ChaCha8Rng::seed_from_u64(known.space.base().seed);
-        let sources = sources::all(&mut known, shard, drills, &mut rng);
+        let sources = sources::all(&mut known, settings, &mut rng);
         Planner { known, sources, scheduler: Scheduler::default(), turns: BTreeMap::new(), rng }
     }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use grudge_lab::{Budget, Campaign, Halt, HaltCause, Job, Lab, Trial};
 use grudge_run::client_programs;
+use grudge_run::runner::caveats::UNKNOWN_OUTCOMES;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::FaultKind;
@@ -202,6 +203,11 @@ impl<'a> Search<'a> {
         // The user need not hear of an option that the search has chosen.
         if self.planner.known.space.base().value_size.is_none() {
             essence.warnings.retain(|warning| !client_programs::is_about_ignored("value-size", warning));
+        }
+
+        // An outage is meant to outlast the timeouts of the clients.
+        if source == Some(SourceName::Outages) {
+            essence.warnings.retain(|warning| warning.topic != UNKNOWN_OUTCOMES);
         }
 
         // Variations of a failing test would mostly fail again, and crowd out the search for other defects.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
-use grudge_campaign::explore::Mechanism;
+use grudge_campaign::explore::{Mechanism, SourceName};
 use grudge_campaign::suite::shard::Shard;
 use grudge_linux::net::MAX_NODES;
 use grudge_testbed::console::exit::{Exit, Failure};
@@ -103,6 +103,9 @@ struct MaelstromSearch {
     /// Time for shrinking and explaining; 0s for none [default: what is left, at least a third of the budget]
     #[arg(long = "shrink-budget", value_name = "T", value_parser = explore::parse_time)]
     shrink: Option<SignedDuration>,
+    /// Draw tests only from these sources [default: all]
+    #[arg(long, value_name = "SOURCE,…", value_delimiter = ',')]
+    sources: Vec<SourceName>,
     /// Also run the scripts in these files, whose times may be multiples of the system's `election` and `ttl`
     #[arg(long = "drill", value_name = "FILE")]
     drills: Vec<PathBuf>,
@@ -256,7 +259,20 @@ fn run_test(MaelstromTest { program, nemesis_interval, test_count }: &MaelstromT
 }
 
 fn run_search(
-    MaelstromSearch { program, budget, until_failure, real, shard, merge, jobs, fresh, drills, without, shrink }: &MaelstromSearch,
+    MaelstromSearch {
+        program,
+        budget,
+        until_failure,
+        real,
+        shard,
+        merge,
+        jobs,
+        fresh,
+        sources,
+        drills,
+        without,
+        shrink,
+    }: &MaelstromSearch,
 ) -> Result<Exit, Failure> {
     let options = program.options()?;
     explore::run(&ExploreArgs {
@@ -272,6 +288,7 @@ fn run_search(
         jobs: *jobs,
         fresh: *fresh,
         without: without.clone(),
+        sources: sources.clone(),
         drills: drills.clone(),
         spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),
         store: program.store.clone(),

@@ -16,29 +16,39 @@ mod workload_choice;
 use std::fmt;
 
 use checklist::{CrashPointReport, MessageReport, PointReport};
+use clap::ValueEnum;
 pub use drills::DrillFile;
+use grudge_testbed::console::names::value_name;
 use grudge_testbed::spec::TestSpec;
 use outages::OutageMatrix;
 use rand_chacha::ChaCha8Rng;
 
-use super::Mechanism;
 use super::corpus::Corpus;
 use super::knowledge::Knowledge;
 use super::recording::Essence;
 use super::space::LeftOut;
-use crate::suite::shard::Shard;
+use super::{Exploration, Mechanism};
 
 /// The names of the sources, in the order in which they get their first turns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum SourceName {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum SourceName {
+    /// The tests that have failed in earlier searches
     Regressions,
+    /// One fault in a run: each kind at each role, for 1, 10 and 60 s
     Outages,
+    /// The scripts of plain situations that every cluster meets, and those of --drill
     Drills,
+    /// A crash at every call on files in turn
     CrashPoints,
+    /// A bad network throughout a run, and one outage after another
     Storms,
+    /// A crash at every call on files of the very first start
     FirstStarts,
+    /// The loss, delay and repetition of every type of messages in turn
     Messages,
+    /// Random groups of overlapping faults, with random settings
     Episodes,
+    /// Variations of the episodes that have led to a rare moment
     Variations,
 }
 
@@ -87,17 +97,13 @@ pub(super) trait Source {
     fn report(&self, _known: &Knowledge, _reports: &mut SourceReports) {}
 }
 
-/// Returns the sources that are not switched off.
-pub(super) fn all(
-    known: &mut Knowledge,
-    shard: Shard,
-    drills: &[DrillFile],
-    rng: &mut ChaCha8Rng,
-) -> Vec<Box<dyn Source>> {
+/// Returns the sources that are chosen, and not switched off.
+pub(super) fn all(known: &mut Knowledge, settings: &Exploration<'_>, rng: &mut ChaCha8Rng) -> Vec<Box<dyn Source>> {
+    let shard = settings.own_shard();
     let mut sources: Vec<Box<dyn Source>> = vec![
         Box::new(regressions::Regressions::new(known)),
         Box::new(outages::Outages::new(known, shard)),
-        Box::new(drills::Drills::new(known, drills)),
+        Box::new(drills::Drills::new(known, settings.drills)),
         Box::new(crash_points::CrashPoints::new(known, shard)),
         Box::new(storms::Storms),
         Box::new(first_starts::FirstStarts::new(shard)),
@@ -106,6 +112,7 @@ pub(super) fn all(
         Box::new(variations::Variations),
     ];
 
+    sources.retain(|source| settings.sources.is_empty() || settings.sources.contains(&source.name()));
     sources.retain(|source| source.name().needs().iter().all(|mechanism| known.uses(*mechanism)));
     sources
 }
@@ -132,16 +139,6 @@ impl SourceName {
 
 impl fmt::Display for SourceName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            SourceName::Regressions => "regressions",
-            SourceName::Outages => "outages",
-            SourceName::Drills => "drills",
-            SourceName::CrashPoints => "crash-points",
-            SourceName::Storms => "storms",
-            SourceName::FirstStarts => "first-starts",
-            SourceName::Messages => "messages",
-            SourceName::Episodes => "episodes",
-            SourceName::Variations => "variations",
-        })
+        f.write_str(&value_name(self))
     }
 }

@@ -10,7 +10,8 @@ use grudge_workloads::operation::ErrorKind;
 use super::Caveat;
 use crate::runner::disturbance::Disturbance;
 
-const UNKNOWN_OUTCOMES: &str = "unknown outcomes";
+/// The topic of a run in which many updates have neither succeeded nor failed.
+pub const UNKNOWN_OUTCOMES: &str = "unknown outcomes";
 const UNREADABLE_ANSWERS: &str = "unreadable answers";
 
 /// Fewer updates of unknown outcome are not worth a word, whatever their share.

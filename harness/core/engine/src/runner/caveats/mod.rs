@@ -16,6 +16,7 @@ use grudge_workloads::check::CheckRecord;
 pub use grudge_workloads::check::Warning;
 
 pub(crate) use self::answers::AnswerTally;
+pub use self::answers::UNKNOWN_OUTCOMES;
 use super::check_outcome::CheckOutcome;
 
 /// The topic of a run in which no node has replaced a leader that was out.
