@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow};
-use futures::TryFutureExt as _;
 use futures::future::OptionFuture;
+use futures::{FutureExt as _, TryFutureExt as _};
 use grudge_checkers::verdict::Verdict;
 use grudge_reports::{Environment, Results, RowResult};
 use grudge_testbed::cluster::Node;
@@ -199,9 +199,9 @@ impl PreparedRun {
         // The cluster is stopped even if the run has failed.
         let router = cluster.observer().router.clone();
         let comparison = StateComparison::begin(&spec, &system, cluster.observer());
-        let outcome = run.execute(cluster.fault_backend(), stop).await;
+        let (last_round, compared) = OptionFuture::from(comparison.map(StateComparison::finish)).remote_handle();
+        let outcome = run.execute_with(cluster.fault_backend(), stop, last_round.boxed()).await;
 
-        let compared = OptionFuture::from(comparison.map(StateComparison::finish)).await;
         caveats.extend(cluster.completed_services().await);
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
@@ -210,7 +210,7 @@ impl PreparedRun {
         let network = router.map(|router| messages::report(&router, &spec.workload, &history));
         let message_counts = network.as_ref().map(|network| network.counts);
         judgements.extend(network.map(messages::judge));
-        judgements.extend(compared);
+        judgements.extend(compared.await);
 
         let mask = system.log_mask();
         for caveat in caveats {

@@ -42,6 +42,8 @@ struct Replica {
     target: Target,
     /// The nodes of different groups, such as shards, have different states.
     group: Option<String>,
+    /// False for a node that may be another program, and need not understand the question.
+    must_answer: bool,
 }
 
 /// What the nodes have answered so far.
@@ -96,16 +98,19 @@ impl StateComparison {
     }
 }
 
-/// Returns the nodes that serve clients or are in a group. The others may be other programs.
+/// Returns the nodes that serve clients or are in a group, and the others that listen on the same port, such as standbys.
 fn replicas(system: &System, observer: &NodeObserver, query: &StateQuery) -> Vec<Replica> {
     let mut replicas = Vec::new();
     for (index, node) in observer.nodes().iter().enumerate() {
         let group = observer.group_of(index).map(|role| role.name.clone());
-        if group.is_some() || system.roles.serves_clients(node.id.0) {
-            let target = Target::new(&node.name, node.client_address, query.patience());
-            replicas.push(Replica { target: Target { access: system.clients().access(), ..target }, group });
-        }
+        let must_answer = group.is_some() || system.roles.serves_clients(node.id.0);
+
+        let target = Target::new(&node.name, node.client_address, query.patience());
+        replicas.push(Replica { target: Target { access: system.clients().access(), ..target }, group, must_answer });
     }
+
+    let ports: Vec<u16> = replicas.iter().filter(|it| it.must_answer).map(|it| it.target.address.port()).collect();
+    replicas.retain(|replica| ports.contains(&replica.target.address.port()));
     replicas
 }
 
@@ -122,8 +127,10 @@ async fn ask(query: StateQuery, replicas: Vec<Replica>, may_rewind: bool, mut en
         }
 
         let round = join_all(replicas.iter().map(|replica| query.ask(&replica.target))).await;
-        for (Replica { target, group }, state) in replicas.iter().zip(round) {
-            answers.add(&target.node, group.clone(), state, began.elapsed());
+        for (Replica { target, group, must_answer }, state) in replicas.iter().zip(round) {
+            if *must_answer || state.is_ok() {
+                answers.add(&target.node, group.clone(), state, began.elapsed());
+            }
         }
 
         if is_last_round || answers.difference.is_some() {
@@ -152,8 +159,7 @@ impl Answers {
         let place = Place { group, position: state.position.to_string() };
         let answer = Answer { node: node.to_owned(), state, at };
         match self.first.get(&place) {
-            Some(first) if first.node == node => {}
-            Some(first) if first.state.digest == answer.state.digest => self.compared += 1,
+            Some(first) if first.state.digest == answer.state.digest => self.compared += u64::from(first.node != node),
             Some(first) => drop(self.difference.get_or_insert_with(|| difference(first, &answer))),
             None => self.remember(place, answer),
         }
@@ -201,7 +207,7 @@ impl Answers {
 fn difference(first: &Answer, second: &Answer) -> String {
     let shown = |value: &serde_json::Value| shortened(&value.to_string(), MAX_SHOWN_CHARS);
     let told = |it: &Answer| format!("{} has {} (at {:.1} s)", it.node, shown(&it.state.digest), it.at.as_secs_f64());
-    format!("two nodes differ at position {}: {}, and {}", shown(&first.state.position), told(first), told(second))
+    format!("the states differ at position {}: {}, and {}", shown(&first.state.position), told(first), told(second))
 }
 
 #[cfg(test)]
@@ -225,6 +231,12 @@ mod tests {
         let verdict = verdict(&[("n1", "", 1, "a"), ("n1", "", 2, "b"), ("n2", "", 1, "c")]);
         let sentence = r#"at position 1: n1 has "a" (at 0.0 s), and n2 has "c""#;
         assert!(matches!(&verdict, Verdict::Invalid { witness } if witness.reason.contains(sentence)), "{verdict:?}");
+    }
+
+    #[test]
+    fn the_node_that_has_first_named_a_position_must_not_change_its_state_there() {
+        let verdict = verdict(&[("n1", "", 1, "a"), ("n2", "", 1, "a"), ("n1", "", 1, "b")]);
+        assert!(matches!(verdict, Verdict::Invalid { .. }), "{verdict:?}");
     }
 
     #[test]

@@ -58,7 +58,7 @@ fn only_a_server_that_refuses_what_its_first_start_has_left_fails_there() {
         let report = checkout.search("--sources first-starts --runs 3 --until-failure --shrink 0s", &[code]);
 
         assert_eq!(report["sources"]["first-starts"]["findings"], code, "{report}");
-        assert_has(&report["first-starts"]["tried"].to_string(), "version");
+        assert_has(&report["first-starts"]["tried"].to_string(), "kill when a node has created");
     }
 }
 
@@ -149,10 +149,10 @@ fn a_loss_in_an_idle_cluster_is_not_hidden_by_one_under_load() {
 #[test]
 fn an_action_that_never_works_is_left_out_with_its_error() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "") else { return };
-    let action = "patience = '2s'\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
+    let action = "patience = '2s'\ntolerates = ['pause', 'action']\nactions.tidy.run = ['sh', '-c', 'echo no such command >&2; false']";
     checkout.write("mine.toml", &(checkout.read("mine.toml") + action));
 
-    let summary = checkout.run(&format!("{} --sources outages --runs 4", SEARCH.replace("kill", "pause,action")), 0);
+    let summary = checkout.run(&format!("{} --sources outages --runs 4", SEARCH.replace(" --faults kill", "")), 0);
     let line = summary.lines().find(|line| line.contains("left out: the action `tidy`"));
     assert!(line.is_some_and(|line| line.contains("no such command")), "{summary}");
 }

@@ -79,7 +79,7 @@ impl Effort {
             lookahead: Lookahead::Batches,
             // A few hundred operations would end before the first snapshot.
             healthy_run: Duration::from_secs(30),
-            weight_of_chance: 8,
+            weight_of_chance: 12,
             // Such a run costs by its operations, so each range gets about the same processor time.
             rates: &[(5..15, 16), (15..45, 18), (45..135, 6), (135..400, 1)],
             api_rates: &[(45..135, 2), (135..400, 1)],

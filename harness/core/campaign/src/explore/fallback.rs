@@ -18,6 +18,7 @@ use grudge_lab::{Halt, HaltCause, Job, Lab};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
+use jiff::SignedDuration;
 
 use super::real_try::{RealTry, TryOutcome};
 use super::recording::Recording;
@@ -28,6 +29,8 @@ use crate::symptom::brief;
 const MAX_HALTS: u64 = 3;
 /// The most suspects that are tried on real processes. That takes time beyond the budget.
 const MAX_SUSPECTS: usize = 2;
+/// The longest test that is tried there, where all its time has to be waited for.
+const MAX_SUSPECT_TIME: SignedDuration = SignedDuration::from_mins(2);
 /// A run that the end of the search cuts short is a suspect if it has taken this long, and twice as long as any other.
 const MIN_OVERDUE: Duration = Duration::from_secs(10);
 
@@ -132,7 +135,7 @@ impl Halts {
 
     fn suspect(&mut self, halt: &Halt, test: &TestSpec) {
         // The threads of real processes cannot be preempted.
-        if !has_preemptions(test) {
+        if !has_preemptions(test) && test.time <= MAX_SUSPECT_TIME {
             self.suspects.push(Suspect { test: test.clone(), halt: halt.clone() });
             self.suspects.sort_by_key(|suspect| suspect.halt.cause);
             self.suspects.truncate(MAX_SUSPECTS);

@@ -17,7 +17,7 @@ pub enum Mechanism {
     Failpoints,
     /// Variations of the episodes that have led to a rare moment
     Variations,
-    /// A crash at every call on files in turn
+    /// A crash at every call on files in turn, also in the first start
     CrashPoints,
     /// The loss, delay and repetition of every type of messages in turn
     Messages,

@@ -80,6 +80,8 @@ pub(super) struct Essence {
     pub(super) samples: Vec<Sample>,
     pub(super) sightings: Vec<Sighting>,
     pub(super) calls_of_first_start: Vec<CallOnFile>,
+    /// The time of the first operation that has succeeded.
+    pub(super) first_success: Option<Duration>,
     pub(super) recoveries: Vec<Recovery>,
     pub(super) failed_action: Option<FailedAction>,
     pub(super) halt: Option<Halt>,
@@ -189,6 +191,7 @@ impl Recording {
             behaviour,
             sightings,
             calls_of_first_start,
+            first_success: self.first_success,
             samples,
             snapshot_every,
             functions: self.functions,

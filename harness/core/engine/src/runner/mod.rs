@@ -171,10 +171,25 @@ impl Run {
     ///
     /// # Errors
     /// The harness failed; this says nothing about the system.
-    // The body of an `async fn` is compiled in the crate that awaits it, which is not optimized.
     pub fn execute(self, cluster: Arc<dyn Backend>, stop: Stop) -> BoxFuture<'static, Result<RunResult>> {
+        self.execute_with(cluster, stop, std::future::ready(()).boxed())
+    }
+
+    /// Does the same, and awaits `last_look` when the history has ended. Simulated nodes answer nobody after that.
+    ///
+    /// # Errors
+    /// The harness failed; this says nothing about the system.
+    // The body of an `async fn` is compiled in the crate that awaits it, which is not optimized.
+    pub fn execute_with(
+        self,
+        cluster: Arc<dyn Backend>,
+        stop: Stop,
+        last_look: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<RunResult>> {
         let run = async move {
             let mut recorded = self.record(&cluster, stop).await?;
+            last_look.await;
+
             recorded.options.handicaps = platform::current().end_history()?;
             recorded.judge().await
         };

@@ -35,6 +35,8 @@ pub(super) struct FirstStarts {
     shard: Shard,
     /// Set once the test that shows the calls has been drawn.
     has_looked: bool,
+    /// The time that the start has taken in that test. Creating files may take far longer than a restart.
+    length: Duration,
     points: Vec<Point>,
     /// The index of the point of each test that has not ended.
     under_way: BTreeMap<TestId, usize>,
@@ -44,13 +46,15 @@ pub(super) struct FirstStarts {
 struct Point {
     event: FileEvent,
     crash: FaultKind,
+    /// The tests that were drawn for it, and those of them that have ended with and without its crash.
     attempts: u32,
     hits: u32,
+    misses: u32,
 }
 
 impl FirstStarts {
     pub(super) fn new(shard: Shard) -> FirstStarts {
-        FirstStarts { shard, has_looked: false, points: Vec::new(), under_way: BTreeMap::new() }
+        FirstStarts { shard, has_looked: false, length: Duration::ZERO, points: Vec::new(), under_way: BTreeMap::new() }
     }
 
     /// Returns the index of the point whose turn it is.
@@ -77,7 +81,7 @@ impl Source for FirstStarts {
 
     fn next(&mut self, id: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
         let mut script = vec![Step::new(Trigger::At(Duration::ZERO), WipeFault(Targets::All).into(), DOWNTIME)];
-        let patience = 2 * known.scale().recovery();
+        let patience = 2 * (self.length + known.scale().recovery());
 
         if std::mem::replace(&mut self.has_looked, true) {
             let index = self.next_point()?;
@@ -99,6 +103,7 @@ impl Source for FirstStarts {
             run.is_some_and(|run| run.doubt.is_none() && run.schedule.faults.iter().all(|it| it.done.is_some()));
         if let Some(index) = self.under_way.remove(&id) {
             self.points[index].hits += u32::from(has_hit);
+            self.points[index].misses += u32::from(!has_hit);
         }
     }
 
@@ -106,6 +111,8 @@ impl Source for FirstStarts {
         if !run.spec.has_first_start() || run.spec.script.len() > 1 || !self.points.is_empty() {
             return;
         }
+
+        self.length = run.first_success.unwrap_or(run.length);
 
         // A file is most at risk once another names it, and routine calls have crash points of their own.
         let mut calls: Vec<&CallOnFile> = run.calls_of_first_start.iter().take(MAX_CALLS).collect();
@@ -120,7 +127,7 @@ impl Source for FirstStarts {
                 number += 1;
                 if self.shard.has(number) {
                     let event = FileEvent { moment: Moment::After, call: *call, file };
-                    self.points.push(Point { event, crash, attempts: 0, hits: 0 });
+                    self.points.push(Point { event, crash, attempts: 0, hits: 0, misses: 0 });
                 }
             }
         }
@@ -133,9 +140,9 @@ impl Source for FirstStarts {
 
         reports.first_starts = (!self.points.is_empty()).then(|| PointReport {
             tried: named(|it| it.hits > 0),
-            missed: named(|it| it.hits == 0 && it.attempts > 0),
+            missed: named(|it| it.hits == 0 && it.misses > 0),
             earlier: Vec::new(),
-            left: named(|it| it.attempts == 0),
+            left: named(|it| it.hits + it.misses == 0),
         });
     }
 }

@@ -25,22 +25,39 @@ pub(super) fn excuse(events: &[Event], unrecovered: &[UnrecoveredWorker], worker
         return None;
     }
 
+    // Under little load, the leader may have served only other operations before the first fault.
+    let of_same_kind = only_server(events, error, &|event| event.f == *f);
+    let served = if of_same_kind.is_some() { format!("`{f}`") } else { "requests".to_owned() };
+    let Division { leader, refusing } = of_same_kind.or_else(|| only_server(events, error, &|_| true))?;
+
+    Some(format!(
+        "recovery was not checked, since followers seem to refuse requests: from the beginning, only {leader} served \
+         {served}, and {} answered {error}\n  The client has to look for the leader. With `[http]`, list that answer \
+         under `not-leader`.",
+        listed(&refusing)
+    ))
+}
+
+/// One node that serves, and others that refuse.
+struct Division<'e> {
+    leader: &'e str,
+    refusing: Vec<&'e str>,
+}
+
+/// Returns the one node that has served some operations while others answered with an error, if there is one.
+fn only_server<'e>(events: &'e [Event], error: &str, is_meant: &dyn Fn(&Event) -> bool) -> Option<Division<'e>> {
+    let is_of_nemesis = |event: &Event| event.process == Process::Nemesis;
+    let is_success = |event: &Event| event.kind == Kind::Ok && !is_of_nemesis(event) && is_meant(event);
+
     // Nothing changes between the first success and the next step of the nemesis.
-    let from_first_success = events.iter().skip_while(|event| event.f != *f || event.kind != Kind::Ok);
-    let steady = from_first_success.take_while(|event| event.process != Process::Nemesis).filter(|event| event.f == *f);
+    let from_first_success = events.iter().skip_while(|event| !is_success(event));
+    let steady = from_first_success.take_while(|event| !is_of_nemesis(event)).filter(|event| is_meant(event));
 
     let serving = nodes(steady.clone().filter(|event| event.kind == Kind::Ok));
-    let refusing = nodes(steady.filter(has_error));
+    let refusing = nodes(steady.filter(|event| event.kind != Kind::Invoke && event.error.as_deref() == Some(error)));
     let [leader] = serving[..] else { return None };
 
-    (!refusing.is_empty() && !refusing.contains(&leader)).then(|| {
-        format!(
-            "recovery was not checked, since followers seem to refuse requests: from the beginning, only {leader} \
-             served `{f}`, and {} answered {error}\n  The client has to look for the leader. With `[http]`, list that \
-             answer under `not-leader`.",
-            listed(&refusing)
-        )
-    })
+    (!refusing.is_empty() && !refusing.contains(&leader)).then_some(Division { leader, refusing })
 }
 
 fn nodes<'e>(events: impl Iterator<Item = &'e Event>) -> Vec<&'e str> {
@@ -54,8 +71,8 @@ mod tests {
     use super::*;
     use crate::runner::failed_call::FailedCall;
 
-    /// Judges writes at nodes, which succeed (`n1`) or are refused (`!n1`), and faults. Of three workers, so many are
-    /// refused in the end.
+    /// Judges writes at nodes, which succeed (`n1`) or are refused (`!n1`), reads at n3, and faults. Of three
+    /// workers, so many are refused in the end.
     fn is_excused(steps: &str, refused: usize) -> bool {
         let write = |kind, node: &str| Event {
             process: Process::Client(0),
@@ -67,6 +84,7 @@ mod tests {
         let event = |step: &str| match step.strip_prefix('!') {
             Some(node) => Event { error: Some("http-421".to_owned()), ..write(Kind::Fail, node) },
             None if step == "fault" => Event { process: Process::Nemesis, ..Event::empty() },
+            None if step == "read" => Event { f: "read".to_owned(), ..write(Kind::Ok, "n3") },
             None => write(Kind::Ok, step),
         };
         let worker = |number| UnrecoveredWorker {
@@ -84,6 +102,11 @@ mod tests {
     fn followers_that_have_always_refused_are_excused_whoever_leads_in_the_end() {
         assert!(is_excused("n3 !n1 !n2 n3", 2));
         assert!(is_excused("!n1 n1 !n2 !n3 fault !n1 n3 !n2", 2));
+    }
+
+    #[test]
+    fn followers_are_excused_although_their_leader_has_served_only_other_operations() {
+        assert!(is_excused("read !n1 !n2 fault !n1 !n2", 2));
     }
 
     #[test]

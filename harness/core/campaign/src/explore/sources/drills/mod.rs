@@ -61,7 +61,8 @@ impl Drills {
         for file in own {
             let fitting = Drill::all_of(file, known);
             if fitting.is_empty() {
-                let why = "it needs faults, nodes or a leader that the search lacks";
+                let why =
+                    "it needs faults, nodes or a leader that the search lacks, or has a step that no script may have";
                 tracing::warn!("the drill {} is left out: {why}", file.name);
                 known.space.leave_out(vec![format!("the drill {}", file.name)], why);
             }

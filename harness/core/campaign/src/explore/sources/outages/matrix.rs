@@ -9,11 +9,11 @@ use crate::explore::recording::Essence;
 use crate::shrink::distinct;
 use crate::symptom::brief;
 
-/// The most targets side by side on a terminal. Further ones get a table of their own.
-const TARGETS_IN_TABLE: usize = 4;
-/// The widths of the names of faults, of the cells of one target, and of a single cell.
+/// The width of all targets side by side on a terminal. Further ones get a table of their own.
+const TABLE_WIDTH: usize = 60;
+/// The width of the names of faults, the least one of a target, and that of a single cell.
 const NAME_WIDTH: usize = 17;
-const TARGET_WIDTH: usize = 15;
+const MIN_TARGET_WIDTH: usize = 15;
 const CELL_WIDTH: usize = 4;
 
 /// The outages of a search, row by row.
@@ -127,8 +127,11 @@ impl OutageMatrix {
     /// Renders it with a line for each fault, and a group of columns for each target.
     pub(in crate::explore) fn lines(&self) -> Vec<String> {
         let lengths = self.lengths();
+        let longest_target = self.targets().iter().map(|target| target.chars().count()).max().unwrap_or_default();
+        let width = (longest_target + 2).clamp(MIN_TARGET_WIDTH, TABLE_WIDTH);
+
         let line = |name: &str, groups: Vec<String>| {
-            let groups: String = groups.iter().map(|group| format!("{group:TARGET_WIDTH$}")).collect();
+            let groups: String = groups.iter().map(|group| format!("{group:width$}")).collect();
             format!("{:NAME_WIDTH$}{groups}", shortened(name, NAME_WIDTH - 2)).trim_end().to_owned()
         };
         let group = |cell: &dyn Fn(u64) -> String| -> String {
@@ -136,8 +139,8 @@ impl OutageMatrix {
         };
 
         let mut lines = Vec::new();
-        for targets in self.targets().chunks(TARGETS_IN_TABLE) {
-            lines.push(line("", targets.iter().map(|target| shortened(target, TARGET_WIDTH - 2)).collect()));
+        for targets in self.targets().chunks(TABLE_WIDTH / width) {
+            lines.push(line("", targets.iter().map(|target| shortened(target, width - 2)).collect()));
             lines.push(line("", vec![group(&|seconds| format!("{seconds}s")); targets.len()]));
 
             for fault in self.faults() {
