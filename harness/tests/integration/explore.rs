@@ -107,7 +107,14 @@ fn a_long_search_of_a_replica_also_runs_it_as_a_program() {
 fn a_search_in_simulation_is_the_same_with_any_number_of_jobs() {
     let folder = folder();
     let search = |jobs| {
-        json(folder.path(), &format!("explore raft --seed 2 --runs 40 --time 2s --rate 20 --fresh --jobs {jobs}"), 0)
+        let line = format!("explore raft --seed 2 --runs 40 --time 2s --rate 20 --fresh --jobs {jobs}");
+        let mut report = json(folder.path(), &line, 0);
+
+        // The folder of a run that was kept has the time of day in its name.
+        for setback in report["coverage"]["inconclusive"].as_object_mut().expect("a table").values_mut() {
+            setback["run"].take();
+        }
+        report
     };
 
     let one = search(1);

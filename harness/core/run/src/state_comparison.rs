@@ -17,12 +17,14 @@ use grudge_workloads::check::CheckRecord;
 use grudge_workloads::client::{NodeState, StateQuery, Target};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::runner::check_outcome::CheckOutcome;
 
 /// The pause between two rounds of questions.
 const INTERVAL: Duration = Duration::from_millis(250);
+/// The most rounds at the end of a run, in which nodes that lag behind can catch up.
+const MAX_LAST_ROUNDS: u32 = 8;
 /// So many of the latest positions are remembered, for the nodes that lag behind.
 const MAX_POSITIONS: usize = 10_000;
 /// The most characters of a position or a digest in a sentence.
@@ -114,12 +116,12 @@ fn replicas(system: &System, observer: &NodeObserver, query: &StateQuery) -> Vec
     replicas
 }
 
-/// Asks all nodes again and again, and once more after `ended`. If they `may_rewind`, only answers of one round are
-/// compared.
+/// Asks all nodes again and again, and after `ended` until they are level. If they `may_rewind`, only answers of one round
+/// are compared.
 async fn ask(query: StateQuery, replicas: Vec<Replica>, may_rewind: bool, mut ended: oneshot::Receiver<()>) -> Answers {
     let began = Instant::now();
     let mut answers = Answers::default();
-    let mut is_last_round = false;
+    let mut last_rounds = 0;
 
     loop {
         if may_rewind {
@@ -127,20 +129,33 @@ async fn ask(query: StateQuery, replicas: Vec<Replica>, may_rewind: bool, mut en
         }
 
         let round = join_all(replicas.iter().map(|replica| query.ask(&replica.target))).await;
+        let is_over = last_rounds == MAX_LAST_ROUNDS || last_rounds > 0 && are_level(&replicas, &round);
+
         for (Replica { target, group, must_answer }, state) in replicas.iter().zip(round) {
             if *must_answer || state.is_ok() {
                 answers.add(&target.node, group.clone(), state, began.elapsed());
             }
         }
-
-        if is_last_round || answers.difference.is_some() {
+        if is_over || answers.difference.is_some() {
             return answers;
         }
-        tokio::select! {
-            () = sleep(INTERVAL) => {}
-            _ = &mut ended => is_last_round = true,
+
+        if last_rounds > 0 {
+            sleep(INTERVAL).await;
+            last_rounds += 1;
+        } else if timeout(INTERVAL, &mut ended).await.is_ok() {
+            last_rounds = 1;
         }
     }
+}
+
+/// Returns true if all nodes of each group have named the same position in a round.
+fn are_level(replicas: &[Replica], round: &[Result<NodeState, String>]) -> bool {
+    let mut positions = BTreeMap::new();
+    replicas.iter().zip(round).all(|(replica, state)| match state {
+        Ok(state) => *positions.entry(&replica.group).or_insert(&state.position) == &state.position,
+        Err(_) => !replica.must_answer,
+    })
 }
 
 impl Answers {

@@ -129,7 +129,7 @@ fn the_vocabulary_has_the_checks_of_every_workload() {
 fn the_vocabulary_has_the_anomalies_that_the_sources_spell_out() {
     const BEGINNINGS: [&str; 5] = ["invalid(Some(\"", "detailed(\"", "::Anomaly(\"", "::Detail(\"", " anomaly: \""];
     // An open check takes every name, so it has no family.
-    const OF_OPEN_CHECKS: [&str; 1] = ["failed assertion"];
+    const OF_OPEN_CHECKS: [&str; 2] = ["failed assertion", "agreement"];
 
     let listed: Vec<&str> = FAMILIES.iter().flat_map(|family| family.anomalies).copied().collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

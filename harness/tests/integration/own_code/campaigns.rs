@@ -59,7 +59,7 @@ fn a_search_that_checks_too_little_is_unknown() -> Result<(), Error> {
     let store = TempDir::new()?;
     let search = grudge::explore(in_store(&store, "raft --workload register --seed 1 --budget 1ns"))?;
 
-    let reason = "the budget was too short for any run beyond the measurements".to_owned();
+    let reason = "the budget was too short for any run with a fault".to_owned();
     assert_eq!(search.verdict, Verdict::Unknown { reason }, "{search}");
     Ok(())
 }

@@ -78,7 +78,8 @@ fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "compacts in place") else { return };
     let line = SEARCH.replace("kill", "kill,stop");
     assert_has(
-        &checkout.run(&format!("{line} --sources drills,crash-points --runs 12 --until-failure --shrink 0s"), 1),
+        &checkout
+            .run(&format!("{line} --sources drills,crash-points --keys 20 --runs 12 --until-failure --shrink 0s"), 1),
         "lost",
     );
 }

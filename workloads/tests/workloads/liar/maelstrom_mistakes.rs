@@ -173,7 +173,7 @@ fn malformed_replies_are_found() {
 #[test]
 fn a_malformed_reply_is_quoted_beside_its_form() {
     let result = with_replies("lin-kv", "read_ok", |reply| {
-        if reply["value"] == 0 {
+        if reply["value"] == 1 {
             remove(reply, "value");
         }
     });
