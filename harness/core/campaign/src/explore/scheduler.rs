@@ -17,7 +17,7 @@ use super::sources::{Claim, SourceName};
 
 /// So many of the last runs of a source tell whether it still reaches anything new.
 const RECENT_RUNS: usize = 4;
-/// The cost of a run that has failed counts so many times. One defect must not take the budget, and a failure is run again.
+/// The cost of a run that has failed in a known way counts so many times, since one defect must not take the budget.
 const WEIGHT_OF_FAILURE: u32 = 3;
 
 #[derive(Default)]
@@ -118,7 +118,7 @@ impl Scheduler {
     /// Replaces the estimate of a turn by what its run has cost.
     pub(super) fn settle(&mut self, Turn { source, weight, estimate }: Turn, bill: &Bill) {
         let account = self.accounts.entry(source).or_default();
-        let cost = if bill.has_failed { bill.cost * WEIGHT_OF_FAILURE } else { bill.cost };
+        let cost = if bill.has_failed && !bill.has_finding { bill.cost * WEIGHT_OF_FAILURE } else { bill.cost };
 
         account.clock = (account.clock + cost / weight).saturating_sub(estimate / weight);
         account.cost += bill.cost;
