@@ -12,7 +12,7 @@ pub(crate) struct KeyPool(Arc<Mutex<KeyPoolState>>);
 struct KeyPoolState {
     /// Number of keys ever opened: they are numbered from 0.
     opened: usize,
-    /// The keys with an update of unknown outcome.
+    /// The keys with an update of unknown outcome, or one that a fault may have lost.
     doubtful: BTreeSet<usize>,
 }
 
@@ -31,7 +31,7 @@ impl KeyPool {
         self.state().opened
     }
 
-    /// Notes that an update of this key has an unknown outcome.
+    /// Notes that an update of this key has an unknown outcome, or may have been lost.
     pub(crate) fn doubt(&self, key: usize) {
         self.state().doubtful.insert(key);
     }
@@ -71,6 +71,10 @@ impl OpenKey {
         let mut state = pool.state();
         state.opened += 1;
         OpenKey { key: state.opened - 1, operations: 0 }
+    }
+
+    pub(crate) fn is_used(&self) -> bool {
+        self.operations > 0
     }
 
     /// Returns the key for one more operation; a fresh one if this one has had its share.

@@ -8,9 +8,10 @@
 //! Some keys are shared, and few at a time: on them clients meet, and a node that serves old values is caught at the
 //! next write. Besides, each worker has a key that only it writes: a write that one node kept and the others never
 //! had would be overwritten at once on a shared key, and here it is not. A key is closed after its share of
-//! operations, or when the outcome of an update of it is unknown; a fresh one takes its place. Closed keys are still
-//! read, now and then in the main phase and at every node after the last fault was healed. This keeps each key's
-//! history short as well, which is what judging it costs.
+//! operations, or when the outcome of an update of it is unknown; a fresh one takes its place. Where a system has no
+//! compare-and-set, own keys are also closed when a fault begins or ends. Closed keys are still read, now and then in the
+//! main phase and at every node after the last fault was healed. This keeps each key's history short as well, which is
+//! what judging it costs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +30,7 @@ use serde_json::{Value, json};
 use crate::check::{Check, INFORMATIONAL};
 use crate::client::single_row::SingleRow;
 use crate::client::{Program, Reads};
-use crate::generator::{Build, Generator, Next, SharedReads, Worker};
+use crate::generator::{Build, FaultChange, Generator, Next, SharedReads, Worker};
 use crate::integrity::Freshness;
 use crate::keys::{KeyPool, OpenKey};
 use crate::operation::{Declaration, Invocation, STRANGE_VALUE};
@@ -253,6 +254,14 @@ impl RegisterGenerator {
         self.pool.doubt(key);
     }
 
+    /// Ends the writes of the workers' own keys, so that their last values are there to be missed in the end.
+    fn close_own_keys(&mut self) {
+        let written: Vec<usize> = self.own.values().filter(|open| open.is_used()).map(|open| open.key).collect();
+        for key in written {
+            self.close(key);
+        }
+    }
+
     /// Forgets the values seen of closed keys once they are most of it: no write replaces them any more, and keys are
     /// opened for as long as the run lasts.
     fn forget_closed(&mut self) {
@@ -283,6 +292,11 @@ impl Generator<Invocation> for RegisterGenerator {
     }
 
     fn update(&mut self, _: Duration, worker: Option<Worker>, event: &Event) {
+        // A compare-and-set notices that a fault has lost the write before it, but a plain write would hide that.
+        if self.updates == UpdateKind::Writes && FaultChange::of(event).is_some() {
+            self.close_own_keys();
+        }
+
         let Some(key) = event.key.as_ref().filter(|_| worker.is_some()) else { return };
         let value = match (event.kind, event.f.as_str()) {
             (Kind::Ok, "read" | "write") => event.value.clone(),
@@ -431,6 +445,30 @@ mod tests {
         let writes = count(&history, "write", Kind::Ok);
         let reads = count(&history, "read", Kind::Ok);
         assert!(writes > reads, "{writes} writes, {reads} reads");
+    }
+
+    #[test]
+    fn without_compare_and_set_no_write_hides_what_a_fault_has_lost_of_an_own_key() {
+        let mut main = phases(3, 1, 1).0.changed_by(UpdateKind::Writes);
+        let written_keys = |main: &mut RegisterGenerator| {
+            let keys = (0..50).map(|_| main.key_to_update(Worker(0)));
+            keys.collect::<BTreeSet<String>>()
+        };
+        let crash = Event {
+            process: Process::Nemesis,
+            kind: Kind::Ok,
+            f: "start-kill".to_owned(),
+            value: json!({ "fault": 1 }),
+            ..Event::empty()
+        };
+
+        let before = written_keys(&mut main);
+        main.update(Duration::ZERO, None, &crash);
+        let after = written_keys(&mut main);
+
+        // Key 0 is the shared one.
+        assert_eq!(Vec::from_iter(before.intersection(&after)), ["0"]);
+        assert_eq!(main.pool.doubtful(), BTreeSet::from([1]));
     }
 
     #[test]

@@ -104,6 +104,8 @@ pub(crate) struct Outlook {
     /// The number of the last runs that were looked at, and of those with a new feature.
     pub(super) recent_runs: usize,
     pub(super) recent_runs_with_news: usize,
+    /// Set if the chosen sources have no further tests, so that more time would add nothing.
+    pub(super) is_exhausted: bool,
 }
 
 impl Coverage {
@@ -207,6 +209,7 @@ impl Coverage {
             unseen_features: corpus.unseen_features(),
             recent_runs: self.recent.len(),
             recent_runs_with_news: self.recent.iter().filter(|is_new| **is_new).count(),
+            is_exhausted: false,
         }
     }
 }
@@ -224,9 +227,9 @@ impl Outlook {
         gaps.into_iter().filter(|(_, all)| !all.is_empty()).map(|(title, all)| (title, all.as_slice())).collect()
     }
 
-    /// Returns true if the later half of the runs has added more than a tenth to the sites.
+    /// Returns true if the later half of the runs has added more than a tenth to the sites, and there are more tests.
     pub(super) fn is_still_growing(&self) -> bool {
-        let Some(last) = self.curve.last() else { return false };
+        let Some(last) = self.curve.last().filter(|_| !self.is_exhausted) else { return false };
         let halfway = self.curve.iter().rfind(|point| 2 * point.runs <= last.runs);
         halfway.is_some_and(|halfway| last.sites > halfway.sites + halfway.sites / 10)
     }

@@ -51,8 +51,6 @@ pub(super) struct Effort {
 
     /// Runs that have a main workload.
     pub(super) main_workload: Chance,
-    /// Set if each basic workload gets a test before any is drawn.
-    pub(super) tries_basic_workloads_first: bool,
     /// Set if some tests get spare workers, for a moment that many runs meet by chance.
     pub(super) has_spare_workers: bool,
 
@@ -87,7 +85,6 @@ impl Effort {
             max_operations: None,
             // There are enough runs for the rest to go round all other workloads.
             main_workload: Chance::new(50, 100),
-            tries_basic_workloads_first: false,
             has_spare_workers: false,
             tells_circumstances_apart: false,
             grouping_seeds: MEASURING_SEEDS,
@@ -106,7 +103,6 @@ impl Effort {
             max_operations: cost.operations_within(TIME_FOR_OPERATIONS),
             // The other sources mostly have a main workload.
             main_workload: Chance::new(35, 100),
-            tries_basic_workloads_first: true,
             has_spare_workers: true,
             tells_circumstances_apart: true,
             grouping_seeds: 0,

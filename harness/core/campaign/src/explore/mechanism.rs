@@ -35,4 +35,6 @@ pub enum Mechanism {
     FirstStarts,
     /// The tests that have failed in earlier searches
     Regressions,
+    /// Each feature, such as leases or watches, once under the plainest faults
+    Workloads,
 }

@@ -54,6 +54,7 @@ use std::time::{Duration, Instant};
 
 use control::Control;
 use corpus::Corpus;
+use coverage::Outlook;
 pub use fallback::Obstacle;
 pub use front_ends::AsPrograms;
 use front_ends::FrontEnds;
@@ -226,7 +227,7 @@ impl Exploration<'_> {
             first_starts: reports.first_starts,
             message_faults: reports.message_faults,
             missed_election: known.failover.missed_election(),
-            outlook: coverage.outlook(known, reports.left_out),
+            outlook: Outlook { is_exhausted: planner.is_exhausted(), ..coverage.outlook(known, reports.left_out) },
             coverage,
             defects,
             front_ends,
@@ -235,7 +236,7 @@ impl Exploration<'_> {
             notes: Vec::new(),
         };
         report.doubt = report.find_doubt(searched.lacks_named_fault);
-        report.notes = report.notes();
+        report.notes = report.notes(&reports.warnings);
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
     }

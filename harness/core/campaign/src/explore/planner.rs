@@ -24,8 +24,8 @@ pub(super) struct Planner {
 
 impl Planner {
     pub(super) fn new(mut known: Knowledge, settings: &Exploration<'_>) -> Planner {
-        let mut rng = ChaCha8Rng::seed_from_u64(known.space.base().seed);
-        let sources = sources::all(&mut known, settings, &mut rng);
+        let rng = ChaCha8Rng::seed_from_u64(known.space.base().seed);
+        let sources = sources::all(&mut known, settings);
         Planner { known, sources, scheduler: Scheduler::default(), turns: BTreeMap::new(), rng }
     }
 
@@ -46,6 +46,11 @@ impl Planner {
             claims.retain(|(name, _)| *name != turn.source);
             self.scheduler.cancel(&turn);
         }
+    }
+
+    /// Returns true if all tests of its sources have been run.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.turns.is_empty() && self.sources.iter().all(|source| source.claim(&self.known).is_none())
     }
 
     /// Returns the source of a test that has not ended.

@@ -20,6 +20,7 @@ use super::circumstances::Circumstances;
 use super::occasions::{self, CallOnFile, Sample, Sighting};
 use super::recovery::{self, Recovery};
 use super::snapshots;
+use super::sources::SourceName;
 use super::timeline::{self, Happening};
 use crate::symptom::{self, Symptom};
 
@@ -99,6 +100,22 @@ pub(super) struct Essence {
 }
 
 impl Essence {
+    /// Describes the run in one line, for the log.
+    pub(super) fn outline(&self, source: Option<SourceName>) -> String {
+        let source = source.map_or("no source".to_owned(), |source| source.to_string());
+        let injected = self.schedule.faults.iter().filter_map(|fault| fault.done.as_ref());
+        let faults = Vec::from_iter(injected.map(ToString::to_string)).join(", ");
+        let findings = Vec::from_iter(self.symptoms.iter().map(ToString::to_string)).join(", ");
+
+        format!(
+            "a run of {source} has taken {:.1} s: `{}` on {} for {:.0} s, faults [{faults}], findings [{findings}]",
+            self.took.as_secs_f64(),
+            self.spec.workload,
+            self.spec.nodes_and_workers(),
+            self.length.as_secs_f64(),
+        )
+    }
+
     /// Estimates the work that a run of this test takes up to a time and a little beyond; at least 1.
     pub(super) fn cost_until(&self, at: Duration) -> u64 {
         (self.pace * (at + TIME_BEYOND_MOMENT).as_secs_f64() / HAPPENINGS_PER_COST) as u64 + 1

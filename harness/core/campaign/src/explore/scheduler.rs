@@ -27,8 +27,6 @@ pub(super) struct Scheduler {
     waiting: Vec<SourceName>,
     /// The latest time on its own clock at which a source has begun a turn.
     now: Duration,
-    /// The cost of the last run, which stands in for that of a source without any.
-    last_cost: Duration,
 }
 
 #[derive(Default)]
@@ -70,6 +68,12 @@ pub(super) struct Bill {
     pub(super) has_finding: bool,
 }
 
+impl Account {
+    fn mean_cost(&self) -> Option<Duration> {
+        self.cost.checked_div(self.tally.runs as u32)
+    }
+}
+
 impl Scheduler {
     /// Gives the next turn to one of the sources with these claims; of equals to the first.
     pub(super) fn choose(&mut self, claims: &[(SourceName, Claim)], rewards_news: bool) -> Option<Turn> {
@@ -102,10 +106,12 @@ impl Scheduler {
         let account = &self.accounts[&source];
         let news = account.recent.iter().filter(|has_news| **has_news && rewards_news).count();
 
+        // A source without a run may be as costly as any other. A lower guess would let it take a short search.
+        let dearest = || self.accounts.values().filter_map(Account::mean_cost).max().unwrap_or_default();
         Turn {
             source,
             weight: share * (RECENT_RUNS + news) as u32,
-            estimate: account.cost.checked_div(account.tally.runs as u32).unwrap_or(self.last_cost),
+            estimate: account.mean_cost().unwrap_or_else(dearest),
         }
     }
 
@@ -129,7 +135,6 @@ impl Scheduler {
         account.tally.seconds += bill.took.as_secs_f64();
         account.tally.runs_with_news += u64::from(bill.has_news);
         account.tally.findings += u64::from(bill.has_finding);
-        self.last_cost = bill.cost;
     }
 
     /// Returns the tallies of the sources that have had a run, by their names.
@@ -181,7 +186,7 @@ mod tests {
     #[test]
     fn a_small_share_waits_for_its_first_turn_but_gets_it() {
         let claims = [(SourceName::Outages, Claim::Share(8)), (SourceName::Storms, Claim::Share(1))];
-        let mut scheduler = Scheduler { last_cost: Duration::from_secs(1), ..Scheduler::default() };
+        let mut scheduler = Scheduler::default();
 
         let first_storm = (0..20).position(|_| {
             let turn = scheduler.choose(&claims, true).expect("there are claims");

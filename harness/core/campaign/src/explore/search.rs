@@ -188,6 +188,8 @@ impl<'a> Search<'a> {
     /// Learns from a run, and keeps it if it is the first with a symptom.
     fn learn(&mut self, mut essence: Essence, source: Option<SourceName>) -> Result<Bill, Failure> {
         let ended = self.began.elapsed();
+        tracing::debug!("{}", essence.outline(source));
+
         let mut bill = Bill {
             has_news: self.planner.learn(&mut essence),
             cost: essence.work,

@@ -454,6 +454,13 @@ impl SearchSpace {
         self.allows_script(&spec.script) && self.world.workload(spec).is_ok()
     }
 
+    /// Returns true if this search may inject a fault, and the cluster of a test has its targets, such as a leader.
+    pub(super) fn can_aim(&self, when: &Trigger, fault: &Fault, spec: &TestSpec) -> bool {
+        let step = Step::new(when.clone(), fault.clone(), Duration::ZERO);
+        let has_nodes = spec.nodes > 1 || !fault.needs_two_nodes();
+        has_nodes && self.can_run(&TestSpec { script: vec![step], ..spec.clone() })
+    }
+
     /// Returns true if this search may inject a fault.
     pub(super) fn may_inject(&self, fault: &Fault) -> bool {
         self.allows(fault) || self.implies(fault)

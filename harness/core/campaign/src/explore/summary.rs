@@ -58,11 +58,12 @@ impl SearchReport {
     }
 
     /// Says where it has run other than asked, and in which ways it has tested less than it seems to.
-    pub(super) fn notes(&self) -> Vec<String> {
+    pub(super) fn notes(&self, warnings_of_sources: &[String]) -> Vec<String> {
         let mut notes = Vec::from_iter(self.not_simulated.iter().map(|reason| format!("not simulated: {reason}")));
         notes.extend(self.real_tries.iter().map(ToString::to_string));
         notes.extend(self.advice_on_speed());
         notes.extend(self.warnings());
+        notes.extend(warnings_of_sources.iter().map(|warning| format!("warning: {warning}")));
         notes
     }
 

@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::workload_choice::WorkloadChoice;
+use super::workload_choice::draw_workload;
 use super::{Claim, Source, SourceName, TestId};
 use crate::explore::Mechanism;
 use crate::explore::chance::{Chance, draw_seed};
@@ -40,12 +40,12 @@ const FAST_WITH_OTHER_WORKLOAD: Chance = Chance::new(1, 6);
 const FAST_WITH_ONLY_WORKLOAD: Chance = Chance::new(1, 2);
 
 pub(super) struct Episodes {
-    workloads: WorkloadChoice,
+    shard: Shard,
 }
 
 impl Episodes {
-    pub(super) fn new(known: &Knowledge, shard: Shard, rng: &mut ChaCha8Rng) -> Episodes {
-        Episodes { workloads: WorkloadChoice::new(&known.space, shard, rng) }
+    pub(super) fn new(shard: Shard) -> Episodes {
+        Episodes { shard }
     }
 }
 
@@ -65,7 +65,7 @@ impl Source for Episodes {
 
         let mut spec = known.space.plain_test();
         if !is_plain {
-            let workload = self.workloads.next(&known.space, &mut known.corpus.turns, rng);
+            let workload = draw_workload(&known.space, self.shard, &mut known.corpus.turns, rng);
             let nodes = known.space.draw_nodes(&workload, rng);
             spec = known.space.draw_settings(workload, nodes, known.scale(), rng);
         }

@@ -12,6 +12,7 @@ mod regressions;
 mod storms;
 mod variations;
 mod workload_choice;
+mod workloads;
 
 use std::fmt;
 
@@ -40,6 +41,8 @@ pub enum SourceName {
     Drills,
     /// A crash at every call on files in turn
     CrashPoints,
+    /// Each feature, such as leases or watches, once under the plainest faults
+    Workloads,
     /// A bad network throughout a run, and one outage after another
     Storms,
     /// A crash at every call on files of the very first start
@@ -73,6 +76,8 @@ pub(super) struct SourceReports {
     pub(super) first_starts: Option<PointReport>,
     pub(super) message_faults: Option<MessageReport>,
     pub(super) left_out: Vec<LeftOut>,
+    /// The ways in which they have tested less than the user has asked for.
+    pub(super) warnings: Vec<String>,
 }
 
 /// A source of tests.
@@ -98,17 +103,18 @@ pub(super) trait Source {
 }
 
 /// Returns the sources that are chosen, and not switched off.
-pub(super) fn all(known: &mut Knowledge, settings: &Exploration<'_>, rng: &mut ChaCha8Rng) -> Vec<Box<dyn Source>> {
+pub(super) fn all(known: &mut Knowledge, settings: &Exploration<'_>) -> Vec<Box<dyn Source>> {
     let shard = settings.own_shard();
     let mut sources: Vec<Box<dyn Source>> = vec![
         Box::new(regressions::Regressions::new(known)),
         Box::new(outages::Outages::new(known, shard)),
         Box::new(drills::Drills::new(known, settings.drills)),
         Box::new(crash_points::CrashPoints::new(known, shard)),
+        Box::new(workloads::Workloads::new(known)),
         Box::new(storms::Storms),
         Box::new(first_starts::FirstStarts::new(shard)),
         Box::new(messages::Messages::new(known, shard)),
-        Box::new(episodes::Episodes::new(known, shard, rng)),
+        Box::new(episodes::Episodes::new(shard)),
         Box::new(variations::Variations),
     ];
 
@@ -125,6 +131,7 @@ impl SourceName {
             SourceName::Outages => &[Mechanism::Outages, Mechanism::Episodes],
             SourceName::Drills => &[Mechanism::Drills, Mechanism::Episodes],
             SourceName::CrashPoints => &[Mechanism::CrashPoints, Mechanism::Episodes, Mechanism::Cues],
+            SourceName::Workloads => &[Mechanism::Workloads, Mechanism::Settings, Mechanism::Episodes],
             SourceName::Storms => &[Mechanism::Storms, Mechanism::Episodes],
             SourceName::FirstStarts => {
                 &[Mechanism::FirstStarts, Mechanism::CrashPoints, Mechanism::Episodes, Mechanism::Cues]

@@ -212,6 +212,8 @@ impl StoredSearch {
                     "A site is something that a run can reach, such as a function, a kind of log line or a type of message. "
                     @if outlook.is_still_growing() {
                         "The curve still rises, so a search with a longer " code { "--budget" } " would see more."
+                    } @else if outlook.is_exhausted {
+                        "The chosen sources have no further tests."
                     } @else {
                         "The later half of the runs has added little."
                     }

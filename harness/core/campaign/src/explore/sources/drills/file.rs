@@ -13,12 +13,14 @@ use toml::{Table, Value};
 
 use super::times;
 use crate::explore::knowledge::Knowledge;
+use crate::explore::space::SearchSpace;
 
 /// The keys of a step and of its triggers that have a time.
 const KEYS_OF_TIMES: [&str; 7] = ["at", "previous", "calm", "then", "hold", "gap", "within"];
-/// A drill with one of these is run for each action of the system, or for one node of each role.
+/// A drill with one of these is run for each action of the system, for one node of each role, or for each feature.
 const ACTION: &str = "{action}";
 const NODE: &str = "{node}";
+const WORKLOAD: &str = "{workload}";
 
 /// The last phase of a run must have room for so many calls that time out.
 const ATTEMPTS_IN_RECOVERY: i32 = 3;
@@ -53,6 +55,7 @@ pub struct DrillFile {
 pub(super) struct Cast {
     pub(super) action: String,
     pub(super) node: String,
+    pub(super) workload: String,
 }
 
 impl DrillFile {
@@ -73,7 +76,7 @@ impl DrillFile {
     }
 
     /// Parses a drill, and checks all that does not depend on a system.
-    pub(super) fn parse(name: &str, text: &str) -> Result<DrillFile, String> {
+    pub(in crate::explore) fn parse(name: &str, text: &str) -> Result<DrillFile, String> {
         let file: DrillFile = toml::from_str(text).map_err(|error| error.to_string())?;
         if file.script.is_empty() {
             return Err("it needs at least one `[[script]]`".to_owned());
@@ -84,7 +87,7 @@ impl DrillFile {
 
         let second = Duration::from_secs(1);
         let scale = TimeScale { election: second, restart: second, ttl: second, snapshot_every: None };
-        let cast = Cast { action: "action:any".to_owned(), node: "n1".to_owned() };
+        let cast = Cast { action: "action:any".to_owned(), node: "n1".to_owned(), workload: String::new() };
 
         file.timeout.as_deref().map(|timeout| times::evaluate(timeout, scale)).transpose()?;
         for (table, number) in file.script.iter().zip(1..) {
@@ -101,6 +104,15 @@ impl DrillFile {
         self.has_placeholder(NODE)
     }
 
+    pub(super) fn names_workload(&self) -> bool {
+        self.workload.as_deref() == Some(WORKLOAD)
+    }
+
+    /// Returns the workload that it asks for, if the search does not have that.
+    pub(super) fn lacking_workload(&self, space: &SearchSpace) -> Option<&str> {
+        self.workload.as_deref().filter(|name| *name != WORKLOAD && !space.workloads.iter().any(|other| other == name))
+    }
+
     fn has_placeholder(&self, placeholder: &str) -> bool {
         self.script.iter().any(|step| step.to_string().contains(placeholder))
     }
@@ -111,10 +123,10 @@ impl DrillFile {
         let scale = known.scale().rounded();
         let nodes = space.nodes.iter().map(|(nodes, _)| *nodes).filter(|nodes| *nodes >= self.nodes).min()?;
 
-        let mut spec = self.with_load(space.plain_test_of(nodes), known);
+        let mut spec = self.with_load(space.plain_test_of(nodes), cast, known);
         for table in &self.script {
             let mut steps = alternatives(table, cast, scale).ok()?;
-            steps.retain(|step| space.may_inject(&step.fault));
+            steps.retain(|step| space.can_aim(&step.when, &step.fault, &spec));
 
             // A fault that is known to be fatal would hide what the drill is about.
             if steps.iter().any(|step| !known.fatal_kinds.contains(&step.fault.kind())) {
@@ -126,14 +138,14 @@ impl DrillFile {
     }
 
     /// Gives a test the clients that the drill asks for, unless the user has chosen them.
-    fn with_load(&self, mut spec: TestSpec, known: &Knowledge) -> TestSpec {
+    fn with_load(&self, mut spec: TestSpec, cast: &Cast, known: &Knowledge) -> TestSpec {
         let space = &known.space;
         if space.is_fixed() {
             return spec;
         }
 
         if let Some(workload) = &self.workload {
-            spec = space.preferring(workload, spec);
+            spec = space.preferring(&workload.replace(WORKLOAD, &cast.workload), spec);
         }
         if let Some(least) = self.rate {
             spec = space.with_rate_of_at_least(least, spec);

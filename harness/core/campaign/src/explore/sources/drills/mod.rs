@@ -6,6 +6,8 @@
 mod file;
 mod times;
 
+use std::collections::BTreeMap;
+
 use file::Cast;
 pub use file::DrillFile;
 use grudge_testbed::fault::FaultKind;
@@ -13,24 +15,27 @@ use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
 
 use super::episodes::records_files;
-use super::{Claim, Source, SourceName, TestId};
+use super::{Claim, Source, SourceName, SourceReports, TestId};
 use crate::explore::Mechanism;
 use crate::explore::chance::draw_seed;
 use crate::explore::knowledge::Knowledge;
+use crate::explore::recording::Essence;
 use crate::explore::space::SearchSpace;
+use crate::symptom::brief;
 
 /// The names and the texts of the files in `scripts/`, in the order of their turns.
 macro_rules! scripts {
     ($($name:literal),* $(,)?) => { [$(($name, include_str!(concat!("scripts/", $name, ".toml")))),*] };
 }
 
-const BUILT_IN: [(&str, &str); 12] = scripts![
+const BUILT_IN: [(&str, &str); 13] = scripts![
     "restarts",
     "early-answers",
     "lost-answers",
     "busy-crashes",
     "maintenance",
     "depositions",
+    "lost-quorum",
     "torn-writes",
     "catch-up",
     "idle-crash",
@@ -40,7 +45,7 @@ const BUILT_IN: [(&str, &str); 12] = scripts![
 ];
 
 /// Its share until each drill has had its turn, and afterwards.
-const SHARE_AT_FIRST: u32 = 8;
+const SHARE_AT_FIRST: u32 = 12;
 const SHARE_LATER: u32 = 2;
 
 pub(super) struct Drills {
@@ -48,11 +53,25 @@ pub(super) struct Drills {
     all: Vec<Drill>,
     /// The number of its tests so far.
     drawn: usize,
+    /// How far the runs of the user's own drills have got. These are the first of all.
+    own: Vec<Progress>,
+    /// The index of the drill of each test that has not ended.
+    under_way: BTreeMap<TestId, usize>,
 }
 
-struct Drill {
+/// A file with the values of its placeholders.
+pub(super) struct Drill {
     file: DrillFile,
     cast: Cast,
+}
+
+#[derive(Clone)]
+enum Progress {
+    NotRun,
+    /// Each run has lacked a fault, the last for this reason.
+    Incomplete(String),
+    /// A run has had all faults, or has failed.
+    Complete,
 }
 
 impl Drills {
@@ -65,9 +84,17 @@ impl Drills {
                     "it needs faults, nodes or a leader that the search lacks, or has a step that no script may have";
                 tracing::warn!("the drill {} is left out: {why}", file.name);
                 known.space.leave_out(vec![format!("the drill {}", file.name)], why);
+            } else if let Some(workload) = file.lacking_workload(&known.space) {
+                let usual = known.space.plain_test().workload;
+                let others = known.space.workloads.join(", ");
+                tracing::warn!(
+                    "the drill {} runs with the workload `{usual}`, since `{workload}` is not among those of the search: {others}",
+                    file.name
+                );
             }
             all.extend(fitting);
         }
+        let own = vec![Progress::NotRun; all.len()];
 
         // No drill has its second action or node before every other has had its first.
         let mut built_in = Vec::new();
@@ -78,7 +105,7 @@ impl Drills {
         built_in.sort_by_key(|(round, _)| *round);
 
         all.extend(built_in.into_iter().map(|(_, drill)| drill));
-        Drills { all, drawn: 0 }
+        Drills { all, drawn: 0, own, under_way: BTreeMap::new() }
     }
 }
 
@@ -92,12 +119,67 @@ impl Source for Drills {
         (!self.all.is_empty()).then_some(Claim::Share(share))
     }
 
-    fn next(&mut self, _: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
-        let Drill { file, cast } = &self.all[self.drawn % self.all.len()];
+    fn next(&mut self, id: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
+        let index = self.drawn % self.all.len();
         let round = self.drawn / self.all.len();
         self.drawn += 1;
 
-        let mut spec = file.test(cast, round, known)?;
+        let spec = self.all[index].draw(round, known, rng)?;
+        self.under_way.insert(id, index);
+        Some(spec)
+    }
+
+    fn conclude(&mut self, id: TestId, run: Option<&Essence>) {
+        let progress = self.under_way.remove(&id).and_then(|index| self.own.get_mut(index));
+        let (Some(progress), Some(run)) = (progress, run) else { return };
+
+        *progress = match (&progress, &run.unproven_faults) {
+            (Progress::NotRun | Progress::Incomplete(_), Some(why)) if run.symptoms.is_empty() => {
+                Progress::Incomplete(brief(why))
+            }
+            _ => Progress::Complete,
+        };
+    }
+
+    fn report(&self, _: &Knowledge, reports: &mut SourceReports) {
+        for (progress, Drill { file, .. }) in self.own.iter().zip(&self.all) {
+            match progress {
+                Progress::NotRun => reports.warnings.push(format!("the drill {} has had no run", file.name)),
+                Progress::Incomplete(why) => {
+                    reports.warnings.push(format!("no run of the drill {} has had all its faults: {why}", file.name));
+                }
+                Progress::Complete => {}
+            }
+        }
+
+        // A file may stand for several drills.
+        reports.warnings.dedup();
+    }
+}
+
+impl Drill {
+    /// Returns the drills of a file that the search can run.
+    pub(super) fn all_of(file: &DrillFile, known: &Knowledge) -> Vec<Drill> {
+        let actions = if file.names_action() { actions(&known.space) } else { vec![String::new()] };
+        let nodes = if file.names_node() { distinct_nodes(&known.space) } else { vec![String::new()] };
+        let workloads = if file.names_workload() { features(&known.space) } else { vec![String::new()] };
+
+        let mut casts = Vec::new();
+        for action in &actions {
+            for node in &nodes {
+                let cast =
+                    |workload: &String| Cast { action: action.clone(), node: node.clone(), workload: workload.clone() };
+                casts.extend(workloads.iter().map(cast));
+            }
+        }
+
+        casts.retain(|cast| file.test(cast, 0, known).is_some());
+        casts.into_iter().map(|cast| Drill { file: file.clone(), cast }).collect()
+    }
+
+    /// Draws its test in a round, with a seed and parameters of the system.
+    pub(super) fn draw(&self, round: usize, known: &Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
+        let mut spec = self.file.test(&self.cast, round, known)?;
         if known.uses(Mechanism::Settings) {
             known.space.draw_parameters(&mut spec, rng);
         }
@@ -108,20 +190,10 @@ impl Source for Drills {
     }
 }
 
-impl Drill {
-    /// Returns the drills of a file that the search can run.
-    fn all_of(file: &DrillFile, known: &Knowledge) -> Vec<Drill> {
-        let actions = if file.names_action() { actions(&known.space) } else { vec![String::new()] };
-        let nodes = if file.names_node() { distinct_nodes(&known.space) } else { vec![String::new()] };
-
-        let mut casts = Vec::new();
-        for action in &actions {
-            casts.extend(nodes.iter().map(|node| Cast { action: action.clone(), node: node.clone() }));
-        }
-
-        casts.retain(|cast| file.test(cast, 0, known).is_some());
-        casts.into_iter().map(|cast| Drill { file: file.clone(), cast }).collect()
-    }
+/// Returns the workloads that each test another feature. That of the whole API tests most, and so comes first.
+fn features(space: &SearchSpace) -> Vec<String> {
+    let of_api = space.api_workload().map(|info| info.name.to_owned());
+    of_api.into_iter().chain(space.basic_workloads()).collect()
 }
 
 /// Returns the actions of a search as `--faults` names them.

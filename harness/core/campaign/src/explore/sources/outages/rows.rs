@@ -6,8 +6,7 @@ use grudge_testbed::fault::targets::RoleTargets;
 use grudge_testbed::fault::{
     ClockChange, ClockFault, DiskDefect, DiskFault, Fault, FaultKind, PacketFault, PartitionFault, PartitionShape,
 };
-use grudge_testbed::nemesis::{FaultSelector, Step, Trigger};
-use grudge_testbed::spec::TestSpec;
+use grudge_testbed::nemesis::{FaultSelector, Trigger};
 use grudge_testbed::system::NamedRole;
 use jiff::SignedDuration;
 use rand::SeedableRng;
@@ -80,7 +79,8 @@ pub(super) fn all(space: &SearchSpace) -> Vec<Row> {
         }
     }
 
-    rows.retain(|row| is_possible(&row.fault, space));
+    let test = space.light_test();
+    rows.retain(|row| space.can_aim(&Trigger::default(), &row.fault, &test));
     rows
 }
 
@@ -159,12 +159,4 @@ fn name_of(fault: &Fault) -> String {
         Fault::Action(action) => format!("action {}", action.name),
         other => other.kind().to_string(),
     }
-}
-
-fn is_possible(fault: &Fault, space: &SearchSpace) -> bool {
-    let step = Step::new(Trigger::default(), fault.clone(), Duration::ZERO);
-    let spec = TestSpec { script: vec![step], ..space.light_test() };
-
-    let has_nodes = spec.nodes > 1 || !fault.needs_two_nodes();
-    has_nodes && space.can_run(&spec)
 }
