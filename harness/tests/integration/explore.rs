@@ -134,6 +134,37 @@ fn a_drill_of_the_user_runs_before_the_built_in_ones() {
 }
 
 #[test]
+fn a_drill_whose_trigger_never_fires_is_reported() {
+    let folder = folder();
+    let drill = "[[script]]\nwhen = { leader = 9 }\nwithin = '1s'\nfault = 'pause:leader'\nhold = '100ms'";
+    fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
+
+    let line = "explore raft --drill mine.toml --sources drills --seed 1 --runs 3 --time 3s --rate 10";
+    let notes = json(folder.path(), line, 0)["notes"].to_string();
+    assert!(notes.contains("no run of the drill mine.toml has had all its faults"), "{notes}");
+}
+
+#[test]
+fn a_drill_whose_workload_the_search_lacks_is_reported() {
+    let folder = folder();
+    let drill = "workload = 'lokc'\n[[script]]\nwhen = { calm = '1s' }\nfault = 'pause:leader'\nhold = '100ms'";
+    fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
+
+    let line = "explore raft --drill mine.toml --sources drills --seed 1 --runs 1 --time 3s --rate 10";
+    let output = printed(&binary::command(folder.path(), line).output().expect("grudge starts"));
+    assert!(output.contains("`lokc` is not among those of the search"), "{output}");
+}
+
+#[test]
+fn the_source_of_workloads_runs_each_feature_once_and_then_ends_the_search() {
+    let report = json(folder().path(), "explore raft --sources workloads --without front-ends --seed 1 --rate 10", 0);
+
+    let workloads = &report["coverage"]["workloads"];
+    assert_eq!([&workloads["lease"], &workloads["watch"], &workloads["etcd-api"]], [1, 1, 1], "{workloads}");
+    assert_eq!(report["outlook"]["is-exhausted"], true);
+}
+
+#[test]
 fn a_search_goes_on_from_the_corpus_of_the_last() {
     let folder = folder();
     let runs = || {

@@ -74,6 +74,11 @@ pub struct SearchReport {
 }
 
 impl SearchReport {
+    /// Returns true if its sources have no further tests, so that a longer search would add nothing.
+    pub fn is_exhausted(&self) -> bool {
+        self.outlook.is_exhausted
+    }
+
     /// Returns the reason why the search says nothing although it has found no defect, if so.
     pub(super) fn find_doubt(&self, lacks_named_fault: bool) -> Option<&'static str> {
         let drawn = self.coverage.drawn_runs() + self.coverage.failed_starts();
