@@ -30,6 +30,11 @@ impl TimeRange {
         TimeRange { from: milliseconds(mean / 2), to: milliseconds(mean * 3 / 2).max(1) }
     }
 
+    /// Returns its upper end.
+    pub const fn longest(self) -> Duration {
+        Duration::from_millis(self.to)
+    }
+
     /// Returns the milliseconds that can be drawn.
     pub(super) const fn milliseconds(self) -> Range<u64> {
         self.from..if self.to > self.from { self.to } else { self.from + 1 }

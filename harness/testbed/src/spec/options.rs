@@ -9,10 +9,11 @@
 //! applied, and for its flag. If not every value is valid, add its range to [`TestSpec::check`].
 
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::Args;
 use grudge_checkers::transactions::Isolation;
-use grudge_cluster::fault::BackendKind;
+use grudge_cluster::fault::{BackendKind, FaultKind};
 use grudge_console::exit::Failure;
 use grudge_console::heading;
 use grudge_console::names::{quoted, value_name};
@@ -44,6 +45,8 @@ const MAX_WORKERS: usize = 10_000;
 const MAX_KEYS: usize = 100_000;
 /// The maximum rate in operations per second; no machine reaches it, and `max` means no limit.
 const MAX_RATE: f64 = 1_000_000.0;
+/// The longest pause between two retransmissions of Linux, its `TCP_RTO_MAX`.
+const LONGEST_RETRANSMISSION_PAUSE: Duration = Duration::from_secs(120);
 /// The maximum of every duration.
 const MAX_DURATION: SignedDuration = SignedDuration::from_hours(24 * 30);
 
@@ -491,10 +494,29 @@ impl TestSpec {
     ///
     /// Workers may have to wait for the lease of a dead client, which a new leader has just renewed. So a longer `ttl`
     /// than usual stretches it.
+    ///
+    /// A long partition stretches the default, too. TCP doubles the pause between its retransmissions (RFC 6298, 5.5), so
+    /// a connection may stay silent after the heal for as long as the partition has lasted.
     #[must_use]
-    pub fn time_to_recover(&self) -> std::time::Duration {
+    pub fn time_to_recover(&self) -> Duration {
         let for_leases = if self.ttl > defaults::ttl() { self.ttl * 2 } else { SignedDuration::ZERO };
-        super::to_std(self.recovery.max(for_leases))
+        let time = super::to_std(self.recovery.max(for_leases));
+        if self.recovery != defaults::recovery() {
+            return time;
+        }
+
+        let silence = self.longest_partition().min(LONGEST_RETRANSMISSION_PAUSE);
+        time.max(silence * 2)
+    }
+
+    /// Returns the longest time for which one of its partitions can last.
+    fn longest_partition(&self) -> Duration {
+        let steps = self.script.iter().filter(|step| step.fault.kind() == FaultKind::Partition);
+        let scripted = steps.map(|step| step.hold.unwrap_or(super::to_std(self.time)));
+
+        let has_random_ones = self.faults.iter().any(|selector| selector.kind() == FaultKind::Partition);
+        let random = self.fault_hold.filter(|_| has_random_ones).map(TimeRange::longest);
+        scripted.chain(random).max().unwrap_or_default()
     }
 
     /// Returns the default test of a system, with the system's default number of nodes if `nodes` is absent.

@@ -47,6 +47,28 @@ fn flags_and_keys_set_the_same_options() {
 }
 
 #[test]
+fn a_long_partition_stretches_the_default_time_to_recover() {
+    let seconds = |flags| with_flags(example(), flags).time_to_recover().as_secs();
+
+    assert_eq!(seconds("--fault-hold 10s"), 30);
+    assert_eq!(seconds("--fault-hold 1s..1m"), 120);
+    assert_eq!(seconds("--fault-hold 1h"), 240);
+}
+
+#[test]
+fn only_the_partitions_of_a_script_stretch_the_time_to_recover() {
+    let steps = ["fault = 'partition:leader'\nhold = '40s'", "fault = 'kill:one'\nhold = '1m'"];
+    let script = steps.map(|step| toml::from_str::<Step>(step).expect(step)).into();
+
+    assert_eq!(TestSpec { script, ..example() }.time_to_recover().as_secs(), 80);
+}
+
+#[test]
+fn a_chosen_time_to_recover_holds_after_a_long_partition() {
+    assert_eq!(with_flags(example(), "--fault-hold 1m --recovery 5s").time_to_recover().as_secs(), 5);
+}
+
+#[test]
 fn targets_that_name_no_role_are_refused_with_the_known_ones() {
     for (entry, offered) in [("kill:boss", "leader"), ("partition:cuts", "halves")] {
         let spec = TestSpec { faults: vec![entry.parse().expect(entry)], ..example() };
