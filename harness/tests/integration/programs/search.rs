@@ -45,6 +45,16 @@ fn a_crash_between_two_calls_is_found_and_its_small_test_fails() {
 }
 
 #[test]
+fn a_kept_run_is_known_to_repeat_and_lists_its_last_calls() {
+    let Some(checkout) = Checkout::with_server(REPLACING, "removes first") else { return };
+    let report = checkout.search(&format!("{CRASH_POINTS} --runs 4 --until-failure --shrink 0s"), &[1]);
+
+    let run = report["defects"][0]["signs"][0]["run"].as_str().expect("the failing run is kept");
+    assert_has(&checkout.read(&format!("{run}/results.json")), r#""has-repeated": true"#);
+    assert_has(&checkout.read(&format!("{run}/world/calls.txt")), " n1 ");
+}
+
+#[test]
 fn a_correct_server_is_valid_at_all_its_crash_points() {
     let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let summary = checkout.run(&format!("{SEARCH} {CRASH_POINTS} --runs 1 --time 15s"), 0);

@@ -122,23 +122,39 @@ pub fn watch(
 /// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
 /// without them, and has no list. If it has shown a violation, only Ctrl-C ends that second run early.
 pub fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
-    let run = |records_functions, stop: &Stop| {
-        let change = |order| Order { records_functions, patience: study.patience, ..order };
+    let run = |records_functions, traced, stop: &Stop| {
+        let change = |order| Order { records_functions, traced, patience: study.patience, ..order };
         run_order(stop, spec, ExhibitFiles::with_test(spec), store, None, change)
     };
 
-    let first = run(study.records_functions, stop);
+    let first = run(study.records_functions, None, stop);
     if !study.records_functions || first.as_ref().is_ok_and(|run| !may_have_noticed_breakpoints(run)) {
         return first;
     }
 
-    let second = if violation_of(&first).is_some() { run(false, &Stop::never()) } else { run(false, stop) };
-    if let Some(reason) = violation_of(&first).filter(|_| violation_of(&second).is_none()) {
+    let (Ok(failed), Some(reason)) = (&first, violation_of(&first)) else { return run(false, None, stop) };
+
+    let second = run(false, Some(failed.results.telling_times()), &Stop::never());
+    if violation_of(&second).is_none() {
         let reason = grudge_reports::first_line(reason);
         let repetition = if interrupt::requested() { "was cut short" } else { "has not failed" };
         tracing::warn!("a failure with breakpoints does not count, since its run without them {repetition}: {reason}");
     }
-    second
+    count_as_repetition(second?, failed)
+}
+
+/// Spares a run without breakpoints its repetition in [`conclude`], if it has the digest of the run with them.
+fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<FinishedRun, Failure> {
+    let digest_of = |run: &FinishedRun| run.results.environment.world.as_ref().map(|world| world.digest.clone());
+
+    if digest_of(&second) == digest_of(first) {
+        note_repetition(&mut second.results, None);
+        store::write(&second.folder.results(), second.results.to_json()?.as_bytes())?;
+    } else {
+        // These are the calls of the times at which the other run has failed.
+        drop(fs::remove_file(world_file(&second.folder, SYSTEM_CALLS)));
+    }
+    Ok(second)
 }
 
 fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
@@ -183,9 +199,11 @@ fn run_order(
 }
 
 /// Makes the report of a run that is to be shown. If it has failed, it is run a second time first, to prove that it
-/// repeats and to list the calls that led to its violation.
+/// repeats and to list the calls that led to its violation. A [`study`] may have done that already.
 pub fn conclude(FinishedRun { mut results, folder, .. }: FinishedRun) -> Result<FinishedRun, Failure> {
-    if matches!(results.verdict, Verdict::Invalid { .. }) && !interrupt::requested() {
+    let has_repeated = results.environment.world.as_ref().is_some_and(|world| world.has_repeated == Some(true));
+
+    if matches!(results.verdict, Verdict::Invalid { .. }) && !has_repeated && !interrupt::requested() {
         let again = Repetition::in_temporary_folder(&folder, &results.spec)?;
         let report = again.run(|order| Order { traced: Some(results.telling_times()), ..order });
         drop(fs::rename(world_file(&again.folder, SYSTEM_CALLS), world_file(&folder, SYSTEM_CALLS)));
