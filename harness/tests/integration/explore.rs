@@ -145,6 +145,27 @@ fn a_drill_whose_trigger_never_fires_is_reported() {
 }
 
 #[test]
+fn a_search_that_cannot_run_a_drill_of_the_user_is_inconclusive_and_names_the_step() {
+    let folder = folder();
+    let drill = "[[script]]\nfault = 'pause:leader'\nhold = '1s'\n[[script]]\nfault = 'kill:n7'\nhold = '1s'";
+    fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
+
+    let report = json(folder.path(), "explore raft --drill mine.toml --seed 1 --runs 1 --time 3s --rate 10", 2);
+    let left_out = report["outlook"]["left-out"].to_string();
+    assert!(left_out.contains("step 2: ") && left_out.contains("n7"), "{left_out}");
+}
+
+#[test]
+fn a_drill_without_the_source_of_drills_is_refused() {
+    let folder = folder();
+    fs::write(folder.path().join("mine.toml"), "[[script]]\nfault = 'pause:leader'").expect("it is written");
+
+    let line = "explore raft --drill mine.toml --sources outages --runs 1";
+    let output = binary::command(folder.path(), line).output().expect("grudge starts");
+    assert_eq!(output.status.code(), Some(254), "{}", printed(&output));
+}
+
+#[test]
 fn a_drill_whose_workload_the_search_lacks_is_reported() {
     let folder = folder();
     let drill = "workload = 'lokc'\n[[script]]\nwhen = { calm = '1s' }\nfault = 'pause:leader'\nhold = '100ms'";

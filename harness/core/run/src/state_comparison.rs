@@ -60,6 +60,8 @@ struct Answers {
     difference: Option<String>,
     /// The last error of each node that has never answered.
     silent: BTreeMap<String, Option<String>>,
+    /// The last place that each node has named.
+    last: BTreeMap<String, Place>,
 }
 
 /// A position in the history of a group.
@@ -172,6 +174,8 @@ impl Answers {
         self.silent.insert(node.to_owned(), None);
 
         let place = Place { group, position: state.position.to_string() };
+        self.last.insert(node.to_owned(), place.clone());
+
         let answer = Answer { node: node.to_owned(), state, at };
         match self.first.get(&place) {
             Some(first) if first.state.digest == answer.state.digest => self.compared += u64::from(first.node != node),
@@ -196,7 +200,22 @@ impl Answers {
         self.places.clear();
     }
 
+    /// Names two nodes of one group that have ended at different positions, if there are any.
+    fn unlevel_ending(&self) -> Option<String> {
+        let mut pairs = self.last.iter().flat_map(|one| self.last.iter().map(move |other| (one, other)));
+        let ((one, first), (other, second)) =
+            pairs.find(|((_, first), (_, second))| first.group == second.group && first != second)?;
+
+        let shown = |place: &Place| shortened(&place.position, MAX_SHOWN_CHARS);
+        Some(format!(
+            "the last entries were not compared, since {one} has ended at position {} and {other} at {}",
+            shown(first),
+            shown(second)
+        ))
+    }
+
     fn judge(self) -> CheckRecord {
+        let unlevel = self.unlevel_ending().filter(|_| self.difference.is_none());
         let silent = self.silent.iter().find_map(|(node, error)| Some((node, error.as_ref()?)));
 
         let outcome = match (self.difference, silent) {
@@ -215,6 +234,7 @@ impl Answers {
         record
             .notes
             .push(format!("{} agreed with that of another node at the same position", counted(self.compared, "state")));
+        record.notes.extend(unlevel);
         record
     }
 }
@@ -231,14 +251,18 @@ mod tests {
 
     use super::*;
 
-    /// Judges these answers, each with its node, its group, its position and its digest.
     fn verdict(all: &[(&str, &str, u64, &str)]) -> Verdict {
+        judged(all).verdict
+    }
+
+    /// Judges these answers, each with its node, its group, its position and its digest.
+    fn judged(all: &[(&str, &str, u64, &str)]) -> CheckRecord {
         let mut answers = Answers::default();
         for &(node, group, position, digest) in all {
             let state = NodeState { position: position.into(), digest: digest.into() };
             answers.add(node, Some(group.to_owned()), Ok(state), Duration::ZERO);
         }
-        answers.judge().verdict
+        answers.judge()
     }
 
     #[test]
@@ -257,6 +281,12 @@ mod tests {
     #[test]
     fn nodes_of_different_groups_may_differ() {
         assert_eq!(verdict(&[("n1", "x", 1, "a"), ("n2", "x", 1, "a"), ("n3", "y", 1, "b")]), Verdict::Valid);
+    }
+
+    #[test]
+    fn a_node_that_stays_behind_is_named() {
+        let record = judged(&[("n1", "", 1, "a"), ("n2", "", 1, "a"), ("n1", "", 7, "b")]);
+        assert!(record.notes[1].ends_with("n1 has ended at position 7 and n2 at 1"), "{:?}", record.notes);
     }
 
     #[test]

@@ -165,6 +165,11 @@ impl Exploration<'_> {
             }
             space => space?,
         };
+        if !self.drills.is_empty() && !self.uses(SourceName::Drills, &space) {
+            let sentence = "--drill needs the source `drills`, which --sources, --without, --fault-gap or --fault-hold \
+                            has switched off";
+            return Err(Failure::BadArguments(sentence.to_owned()));
+        }
         self.world.install(&space.system)?;
 
         let not_simulated = obstacle.as_ref().map(|obstacle| obstacle.reason.clone());
@@ -235,7 +240,7 @@ impl Exploration<'_> {
             doubt: None,
             notes: Vec::new(),
         };
-        report.doubt = report.find_doubt(searched.lacks_named_fault);
+        report.doubt = report.find_doubt(searched.lacks_named_fault, reports.lacks_own_drill);
         report.notes = report.notes(&reports.warnings);
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
@@ -324,6 +329,12 @@ impl Exploration<'_> {
             all.insert(Mechanism::Episodes);
         }
         all.into_iter().collect()
+    }
+
+    /// Returns true if a source is chosen, and not switched off.
+    fn uses(&self, source: SourceName, space: &SearchSpace) -> bool {
+        let is_chosen = self.sources.is_empty() || self.sources.contains(&source);
+        is_chosen && !self.switched_off(space).iter().any(|mechanism| source.needs().contains(mechanism))
     }
 
     /// Returns the part of the budget that is kept for shrinking, once there is a finding.

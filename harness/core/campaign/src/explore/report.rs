@@ -80,7 +80,7 @@ impl SearchReport {
     }
 
     /// Returns the reason why the search says nothing although it has found no defect, if so.
-    pub(super) fn find_doubt(&self, lacks_named_fault: bool) -> Option<&'static str> {
+    pub(super) fn find_doubt(&self, lacks_named_fault: bool, lacks_own_drill: bool) -> Option<&'static str> {
         let drawn = self.coverage.drawn_runs() + self.coverage.failed_starts();
         if !self.defects.is_empty() {
             None
@@ -88,6 +88,8 @@ impl SearchReport {
             Some("the search was interrupted")
         } else if lacks_named_fault {
             Some("a fault that --faults names cannot be injected here, and was left out")
+        } else if lacks_own_drill {
+            Some("a drill that --drill names cannot be run, and was left out")
         } else if self.coverage.has_excused_run {
             Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
         } else if self.simulated && self.real_tries.iter().any(RealTry::leaves_spin_open) {

@@ -114,6 +114,12 @@ impl<'a> Search<'a> {
     /// Learns from the run without faults.
     pub(super) fn take_control(&mut self, recording: Recording) -> Result<(), Failure> {
         self.coverage.measuring_runs += 1;
+
+        // The runs with faults would have the same doubt, and the summary has no room for its remedy.
+        if let Some(doubt) = recording.doubt.as_ref().filter(|_| !interrupt::requested()) {
+            tracing::warn!("even the run without faults has no verdict: {doubt}");
+        }
+
         let essence = recording.into_essence(self.planner.known.scale(), &self.planner.known.cues);
         self.learn(essence, None).map(drop)
     }

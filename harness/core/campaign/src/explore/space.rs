@@ -449,16 +449,27 @@ impl SearchSpace {
         script[first..].iter().all(|step| self.may_inject(&step.fault))
     }
 
-    /// Returns true if this search may inject all faults of a test, and its world and its system support them.
-    pub(super) fn can_run(&self, spec: &TestSpec) -> bool {
-        self.allows_script(&spec.script) && self.world.workload(spec).is_ok()
+    /// Checks that this search may inject all faults of a test, and that its world and its system support them.
+    pub(super) fn check_test(&self, spec: &TestSpec) -> Result<(), String> {
+        if !self.allows_script(&spec.script) {
+            return Err("it has a fault that is not among those of the search; see --faults".to_owned());
+        }
+        self.world.workload(spec).map(drop).map_err(|failure| failure.to_string())
     }
 
     /// Returns true if this search may inject a fault, and the cluster of a test has its targets, such as a leader.
     pub(super) fn can_aim(&self, when: &Trigger, fault: &Fault, spec: &TestSpec) -> bool {
-        let step = Step::new(when.clone(), fault.clone(), Duration::ZERO);
-        let has_nodes = spec.nodes > 1 || !fault.needs_two_nodes();
-        has_nodes && self.can_run(&TestSpec { script: vec![step], ..spec.clone() })
+        self.check_aim(when, fault, spec).is_ok()
+    }
+
+    /// Checks the same, and gives the reason if it fails.
+    pub(super) fn check_aim(&self, when: &Trigger, fault: &Fault, spec: &TestSpec) -> Result<(), String> {
+        if spec.nodes == 1 && fault.needs_two_nodes() {
+            return Err("its fault needs two nodes".to_owned());
+        }
+
+        let script = vec![Step::new(when.clone(), fault.clone(), Duration::ZERO)];
+        self.check_test(&TestSpec { script, ..spec.clone() })
     }
 
     /// Returns true if this search may inject a fault.

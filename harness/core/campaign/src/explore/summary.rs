@@ -198,6 +198,8 @@ impl SearchReport {
             // A finding is kept again only under other circumstances, and the run with the fewest comes first.
             if seen.contains(&symptoms[0].to_string()) {
                 lines.push(format!("  also after {circumstances}, perhaps for another reason: {run}"));
+            } else if !seen.is_empty() {
+                lines.push(format!("  also as {}, perhaps for another reason: {run}", symptoms[0]));
             }
 
             let new: Vec<String> = symptoms.iter().map(ToString::to_string).filter(|it| !seen.contains(it)).collect();

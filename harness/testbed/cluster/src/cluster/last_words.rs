@@ -269,6 +269,15 @@ fn entries(log: &str) -> Vec<Entry<'_>> {
             _ => entries.push(Entry { line, json: None, trace: Vec::new() }),
         }
     }
+
+    // Python announces an exception in a destructor as ignored. It often follows the one that has ended the program.
+    let mut is_announced = false;
+    entries.retain(|entry| {
+        let announces = entry.line.starts_with("Exception ignored ");
+        let is_ignored = announces || is_announced && !entry.trace.is_empty();
+        is_announced = announces;
+        !is_ignored
+    });
     entries
 }
 
@@ -397,6 +406,14 @@ mod tests {
         let log = "WARN check failed: n2\nFATAL: role does not exist\nINFO n2 is back\n\
                    Traceback (most recent call last):\n  File \"kv.py\", line 3, in load\nValueError: checksum";
         assert_words(log, "ValueError: checksum", Some("load"));
+    }
+
+    #[test]
+    fn an_exception_that_python_ignores_does_not_hide_the_fatal_one() {
+        let log = "Traceback (most recent call last):\n  File \"kv.py\", line 3, in load\nEOFError: no input\n\
+                   Exception ignored in: <function Queue.__del__ at 0x7ffff70d6fc0>\n\
+                   Traceback (most recent call last):\n  File \"kv.py\", line 9, in __del__\nAttributeError: head";
+        assert_words(log, "EOFError: no input", Some("load"));
     }
 
     #[test]

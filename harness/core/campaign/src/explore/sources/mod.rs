@@ -78,6 +78,8 @@ pub(super) struct SourceReports {
     pub(super) left_out: Vec<LeftOut>,
     /// The ways in which they have tested less than the user has asked for.
     pub(super) warnings: Vec<String>,
+    /// Set if a drill of the user could not be run.
+    pub(super) lacks_own_drill: bool,
 }
 
 /// A source of tests.
@@ -118,14 +120,13 @@ pub(super) fn all(known: &mut Knowledge, settings: &Exploration<'_>) -> Vec<Box<
         Box::new(variations::Variations),
     ];
 
-    sources.retain(|source| settings.sources.is_empty() || settings.sources.contains(&source.name()));
-    sources.retain(|source| source.name().needs().iter().all(|mechanism| known.uses(*mechanism)));
+    sources.retain(|source| settings.uses(source.name(), &known.space));
     sources
 }
 
 impl SourceName {
     /// Returns the mechanisms without which it is switched off.
-    fn needs(self) -> &'static [Mechanism] {
+    pub(super) fn needs(self) -> &'static [Mechanism] {
         match self {
             SourceName::Regressions => &[Mechanism::Regressions],
             SourceName::Outages => &[Mechanism::Outages, Mechanism::Episodes],

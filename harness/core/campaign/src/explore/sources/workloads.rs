@@ -22,7 +22,7 @@ impl Workloads {
     pub(super) fn new(known: &Knowledge) -> Workloads {
         let file = DrillFile::parse("each-workload", SCRIPT).expect("a built-in drill is valid");
 
-        let mut untried = Drill::all_of(&file, known);
+        let mut untried = Drill::all_of(&file, known).unwrap_or_default();
         untried.reverse();
         Workloads { untried }
     }

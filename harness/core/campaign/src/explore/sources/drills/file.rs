@@ -117,24 +117,27 @@ impl DrillFile {
         self.script.iter().any(|step| step.to_string().contains(placeholder))
     }
 
-    /// Returns its test in a round, on the smallest cluster that it fits; none if the search lacks what it needs.
-    pub(super) fn test(&self, cast: &Cast, round: usize, known: &Knowledge) -> Option<TestSpec> {
+    /// Returns its test in a round, on the smallest cluster that it fits, or else what the search lacks for it.
+    pub(super) fn test(&self, cast: &Cast, round: usize, known: &Knowledge) -> Result<TestSpec, String> {
         let space = &known.space;
         let scale = known.scale().rounded();
-        let nodes = space.nodes.iter().map(|(nodes, _)| *nodes).filter(|nodes| *nodes >= self.nodes).min()?;
+        let nodes = space.nodes.iter().map(|(nodes, _)| *nodes).filter(|nodes| *nodes >= self.nodes).min();
+        let nodes = nodes.ok_or_else(|| format!("the search has no cluster of {} or more nodes", self.nodes))?;
 
         let mut spec = self.with_load(space.plain_test_of(nodes), cast, known);
-        for table in &self.script {
-            let mut steps = alternatives(table, cast, scale).ok()?;
-            steps.retain(|step| space.can_aim(&step.when, &step.fault, &spec));
+        for (table, number) in self.script.iter().zip(1..) {
+            let steps = alternatives(table, cast, scale).and_then(|steps| those_possible(steps, &spec, space));
+            let mut steps = steps.map_err(|why| format!("step {number}: {why}"))?;
 
             // A fault that is known to be fatal would hide what the drill is about.
             if steps.iter().any(|step| !known.fatal_kinds.contains(&step.fault.kind())) {
                 steps.retain(|step| !known.fatal_kinds.contains(&step.fault.kind()));
             }
-            spec.script.push(steps.get(round.checked_rem(steps.len())?)?.clone());
+            spec.script.push(steps.swap_remove(round % steps.len()));
         }
-        space.can_run(&spec).then_some(spec)
+
+        space.check_test(&spec)?;
+        Ok(spec)
     }
 
     /// Gives a test the clients that the drill asks for, unless the user has chosen them.
@@ -185,6 +188,14 @@ fn alternatives(step: &Table, cast: &Cast, scale: TimeScale) -> Result<Vec<Step>
         step.try_into().map_err(|error: toml::de::Error| error.message().to_owned())
     };
     faults.into_iter().map(with_fault).collect()
+}
+
+/// Returns those alternatives of a step that a test can have, or why it cannot have the last if there are none.
+fn those_possible(mut steps: Vec<Step>, spec: &TestSpec, space: &SearchSpace) -> Result<Vec<Step>, String> {
+    let mut refusal = String::new();
+    steps.retain(|step| space.check_aim(&step.when, &step.fault, spec).map_err(|why| refusal = why).is_ok());
+
+    if steps.is_empty() { Err(refusal) } else { Ok(steps) }
 }
 
 /// Replaces the placeholders and the units in the value of a key.

@@ -55,6 +55,8 @@ pub(super) struct Drills {
     drawn: usize,
     /// How far the runs of the user's own drills have got. These are the first of all.
     own: Vec<Progress>,
+    /// Set if one of the user's drills had to be left out.
+    lacks_own: bool,
     /// The index of the drill of each test that has not ended.
     under_way: BTreeMap<TestId, usize>,
 }
@@ -77,14 +79,20 @@ enum Progress {
 impl Drills {
     pub(super) fn new(known: &mut Knowledge, own: &[DrillFile]) -> Drills {
         let mut all = Vec::new();
+        let mut lacks_own = false;
+
         for file in own {
-            let fitting = Drill::all_of(file, known);
-            if fitting.is_empty() {
-                let why =
-                    "it needs faults, nodes or a leader that the search lacks, or has a step that no script may have";
-                tracing::warn!("the drill {} is left out: {why}", file.name);
-                known.space.leave_out(vec![format!("the drill {}", file.name)], why);
-            } else if let Some(workload) = file.lacking_workload(&known.space) {
+            let fitting = match Drill::all_of(file, known) {
+                Ok(fitting) => fitting,
+                Err(why) => {
+                    tracing::warn!("the drill {} is left out: {why}", file.name);
+                    known.space.leave_out(vec![format!("the drill {}", file.name)], &why);
+                    lacks_own = true;
+                    continue;
+                }
+            };
+
+            if let Some(workload) = file.lacking_workload(&known.space) {
                 let usual = known.space.plain_test().workload;
                 let others = known.space.workloads.join(", ");
                 tracing::warn!(
@@ -100,12 +108,12 @@ impl Drills {
         let mut built_in = Vec::new();
         for (name, text) in BUILT_IN {
             let file = DrillFile::parse(name, text).expect("a built-in drill is valid");
-            built_in.extend(Drill::all_of(&file, known).into_iter().enumerate());
+            built_in.extend(Drill::all_of(&file, known).into_iter().flatten().enumerate());
         }
         built_in.sort_by_key(|(round, _)| *round);
 
         all.extend(built_in.into_iter().map(|(_, drill)| drill));
-        Drills { all, drawn: 0, own, under_way: BTreeMap::new() }
+        Drills { all, drawn: 0, own, lacks_own, under_way: BTreeMap::new() }
     }
 }
 
@@ -154,12 +162,13 @@ impl Source for Drills {
 
         // A file may stand for several drills.
         reports.warnings.dedup();
+        reports.lacks_own_drill = self.lacks_own;
     }
 }
 
 impl Drill {
-    /// Returns the drills of a file that the search can run.
-    pub(super) fn all_of(file: &DrillFile, known: &Knowledge) -> Vec<Drill> {
+    /// Returns the drills of a file that the search can run, or the reason why there are none.
+    pub(super) fn all_of(file: &DrillFile, known: &Knowledge) -> Result<Vec<Drill>, String> {
         let actions = if file.names_action() { actions(&known.space) } else { vec![String::new()] };
         let nodes = if file.names_node() { distinct_nodes(&known.space) } else { vec![String::new()] };
         let workloads = if file.names_workload() { features(&known.space) } else { vec![String::new()] };
@@ -173,13 +182,17 @@ impl Drill {
             }
         }
 
-        casts.retain(|cast| file.test(cast, 0, known).is_some());
-        casts.into_iter().map(|cast| Drill { file: file.clone(), cast }).collect()
+        let mut refusal = "the search has no action or feature for its placeholder".to_owned();
+        casts.retain(|cast| file.test(cast, 0, known).map_err(|why| refusal = why).is_ok());
+        if casts.is_empty() {
+            return Err(refusal);
+        }
+        Ok(casts.into_iter().map(|cast| Drill { file: file.clone(), cast }).collect())
     }
 
     /// Draws its test in a round, with a seed and parameters of the system.
     pub(super) fn draw(&self, round: usize, known: &Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
-        let mut spec = self.file.test(&self.cast, round, known)?;
+        let mut spec = self.file.test(&self.cast, round, known).ok()?;
         if known.uses(Mechanism::Settings) {
             known.space.draw_parameters(&mut spec, rng);
         }

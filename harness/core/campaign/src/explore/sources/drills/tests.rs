@@ -26,7 +26,7 @@ fn etcd(faults: &str, overrides: Overrides) -> Knowledge {
 fn first_test(name: &str, round: usize, known: &mut Knowledge) -> Option<TestSpec> {
     let drills = Drills::new(known, &[]);
     let drill = drills.all.iter().find(|drill| drill.file.name == name)?;
-    drill.file.test(&drill.cast, round, known)
+    drill.file.test(&drill.cast, round, known).ok()
 }
 
 fn kinds(test: Option<TestSpec>) -> Vec<FaultKind> {

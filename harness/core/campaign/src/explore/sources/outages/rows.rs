@@ -134,6 +134,7 @@ fn forms(kind: FaultKind, target: &str, rng: &mut ChaCha8Rng) -> Vec<Fault> {
 
     match kind.on(target, rng) {
         Ok(Fault::Disk(DiskFault { targets, .. })) => {
+            // A correct store may refuse all writes after an I/O error until it is restarted. Crash points do both.
             let troubles = [DiskDefect::Full, DiskDefect::Slow(HANG)];
             troubles.map(|trouble| DiskFault { targets: targets.clone(), trouble }.into()).into()
         }
