@@ -69,7 +69,7 @@ pub(super) struct Bill {
 }
 
 impl Account {
-    fn mean_cost(&self) -> Option<Duration> {
+    fn mean_bill(&self) -> Option<Duration> {
         self.cost.checked_div(self.tally.runs as u32)
     }
 }
@@ -107,11 +107,11 @@ impl Scheduler {
         let news = account.recent.iter().filter(|has_news| **has_news && rewards_news).count();
 
         // A source without a run may be as costly as any other. A lower guess would let it take a short search.
-        let dearest = || self.accounts.values().filter_map(Account::mean_cost).max().unwrap_or_default();
+        let dearest = || self.accounts.values().filter_map(Account::mean_bill).max().unwrap_or_default();
         Turn {
             source,
             weight: share * (RECENT_RUNS + news) as u32,
-            estimate: account.mean_cost().unwrap_or_else(dearest),
+            estimate: account.mean_bill().unwrap_or_else(dearest),
         }
     }
 
