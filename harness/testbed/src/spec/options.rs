@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use clap::Args;
 use grudge_checkers::transactions::Isolation;
-use grudge_cluster::fault::{BackendKind, FaultKind};
+use grudge_cluster::fault::{BackendKind, Fault, FaultKind, PacketFault};
 use grudge_console::exit::Failure;
 use grudge_console::heading;
 use grudge_console::names::{quoted, value_name};
@@ -509,9 +509,9 @@ impl TestSpec {
         time.max(silence * 2)
     }
 
-    /// Returns the longest time for which one of its partitions can last.
+    /// Returns the longest time for which one of its faults can cut a link.
     fn longest_partition(&self) -> Duration {
-        let steps = self.script.iter().filter(|step| step.fault.kind() == FaultKind::Partition);
+        let steps = self.script.iter().filter(|step| cuts_links(&step.fault));
         let scripted = steps.map(|step| step.hold.unwrap_or(super::to_std(self.time)));
 
         let has_random_ones = self.faults.iter().any(|selector| selector.kind() == FaultKind::Partition);
@@ -713,6 +713,11 @@ impl TestSpec {
         line.flag("record-files", *record_files);
         line
     }
+}
+
+/// Returns true for a fault that lets no packet through.
+fn cuts_links(fault: &Fault) -> bool {
+    matches!(fault, Fault::Partition(_) | Fault::Packets(PacketFault { loss: 100, .. }))
 }
 
 /// The time after which a client gives a call up, unless a test says otherwise.

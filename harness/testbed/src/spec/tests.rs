@@ -64,6 +64,15 @@ fn only_the_partitions_of_a_script_stretch_the_time_to_recover() {
 }
 
 #[test]
+fn the_loss_of_all_packets_stretches_the_time_to_recover_like_a_partition() {
+    let seconds = |loss| {
+        let step = format!("fault.packets = {{ targets = 'leader', loss = {loss} }}\nhold = '40s'");
+        TestSpec { script: vec![toml::from_str(&step).expect("a step")], ..example() }.time_to_recover().as_secs()
+    };
+    assert_eq!([seconds(20), seconds(100)], [30, 80]);
+}
+
+#[test]
 fn a_chosen_time_to_recover_holds_after_a_long_partition() {
     assert_eq!(with_flags(example(), "--fault-hold 1m --recovery 5s").time_to_recover().as_secs(), 5);
 }
