@@ -71,8 +71,8 @@ use recording::Recording;
 pub use report::SearchReport;
 use search::Search;
 pub use sources::{DrillFile, SourceName};
-use space::SearchSpace;
 pub use space::{LeftOut, SearchRequest};
+use space::{Omission, SearchSpace};
 pub use stored::StoredSearch;
 
 use super::suite::shard::Shard;
@@ -147,8 +147,6 @@ struct Searched<'a> {
     real_tries: Vec<RealTry>,
     /// The time that the control has taken.
     measuring: Duration,
-    /// Set if this machine cannot inject a fault that the user has named.
-    lacks_named_fault: bool,
 }
 
 impl Exploration<'_> {
@@ -240,7 +238,7 @@ impl Exploration<'_> {
             doubt: None,
             notes: Vec::new(),
         };
-        report.doubt = report.find_doubt(searched.lacks_named_fault, reports.lacks_own_drill);
+        report.doubt = report.find_doubt(known.space.omission);
         report.notes = report.notes(&reports.warnings);
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
@@ -291,7 +289,7 @@ impl Exploration<'_> {
             && !space.can_ask_for_leader()
             && control.as_ref().is_some_and(Recording::has_leader);
 
-        let lacks_named_fault = lacking.iter().any(|kind| space.is_named(*kind));
+        space.omission = lacking.iter().any(|kind| space.is_named(*kind)).then_some(Omission::Fault);
         let why = format!("this machine cannot inject them; `{} doctor` says why", program::name());
         space.remove_faults(&lacking, &why);
         space.require_faults()?;
@@ -317,7 +315,7 @@ impl Exploration<'_> {
         }
 
         search.save_corpus()?;
-        Ok(Ok(Searched { search, front_ends, real_tries, measuring, lacks_named_fault }))
+        Ok(Ok(Searched { search, front_ends, real_tries, measuring }))
     }
 
     /// Returns the mechanisms that are not used, in their order.

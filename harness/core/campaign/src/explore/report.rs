@@ -20,6 +20,7 @@ use super::real_try::RealTry;
 use super::scheduler::SourceTally;
 use super::sources::checklist::{CrashPointReport, MessageReport, PointReport};
 use super::sources::outages::OutageMatrix;
+use super::space::Omission;
 use super::{Mechanism, StoredSearch};
 use crate::suite::shard::Shard;
 
@@ -80,16 +81,17 @@ impl SearchReport {
     }
 
     /// Returns the reason why the search says nothing although it has found no defect, if so.
-    pub(super) fn find_doubt(&self, lacks_named_fault: bool, lacks_own_drill: bool) -> Option<&'static str> {
+    pub(super) fn find_doubt(&self, omission: Option<Omission>) -> Option<&'static str> {
         let drawn = self.coverage.drawn_runs() + self.coverage.failed_starts();
         if !self.defects.is_empty() {
             None
         } else if self.interrupted {
             Some("the search was interrupted")
-        } else if lacks_named_fault {
-            Some("a fault that --faults names cannot be injected here, and was left out")
-        } else if lacks_own_drill {
-            Some("a drill that --drill names cannot be run, and was left out")
+        } else if let Some(omission) = omission {
+            Some(match omission {
+                Omission::Fault => "a fault that --faults names cannot be injected here, and was left out",
+                Omission::Drill => "a drill that --drill names cannot be run, and was left out",
+            })
         } else if self.coverage.has_excused_run {
             Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
         } else if self.simulated && self.real_tries.iter().any(RealTry::leaves_spin_open) {

@@ -148,6 +148,15 @@ pub(super) struct SearchSpace {
     pub(super) nodes: Vec<(usize, u32)>,
     pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
     pub(super) left_out: Vec<LeftOut>,
+    /// The first of the things that the user has named, and that the search has to do without.
+    pub(super) omission: Option<Omission>,
+}
+
+/// The kind of a thing that the user has named, and that is left out. A search that finds nothing is then inconclusive.
+#[derive(Clone, Copy)]
+pub(super) enum Omission {
+    Fault,
+    Drill,
 }
 
 impl SearchRequest {
@@ -195,6 +204,7 @@ impl SearchSpace {
             has_leader_by_traffic: false,
             message_effects: None,
             left_out: Vec::new(),
+            omission: None,
         };
 
         space.choose_workloads()?;

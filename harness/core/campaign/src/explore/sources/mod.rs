@@ -78,8 +78,6 @@ pub(super) struct SourceReports {
     pub(super) left_out: Vec<LeftOut>,
     /// The ways in which they have tested less than the user has asked for.
     pub(super) warnings: Vec<String>,
-    /// Set if a drill of the user could not be run.
-    pub(super) lacks_own_drill: bool,
 }
 
 /// A source of tests.

@@ -11,7 +11,7 @@ use jiff::SignedDuration;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-use super::times;
+use super::{those_that_pass, times};
 use crate::explore::knowledge::Knowledge;
 use crate::explore::space::SearchSpace;
 
@@ -126,7 +126,8 @@ impl DrillFile {
 
         let mut spec = self.with_load(space.plain_test_of(nodes), cast, known);
         for (table, number) in self.script.iter().zip(1..) {
-            let steps = alternatives(table, cast, scale).and_then(|steps| those_possible(steps, &spec, space));
+            let can_aim = |step: &Step| space.check_aim(&step.when, &step.fault, &spec);
+            let steps = alternatives(table, cast, scale).and_then(|steps| those_that_pass(steps, can_aim));
             let mut steps = steps.map_err(|why| format!("step {number}: {why}"))?;
 
             // A fault that is known to be fatal would hide what the drill is about.
@@ -188,14 +189,6 @@ fn alternatives(step: &Table, cast: &Cast, scale: TimeScale) -> Result<Vec<Step>
         step.try_into().map_err(|error: toml::de::Error| error.message().to_owned())
     };
     faults.into_iter().map(with_fault).collect()
-}
-
-/// Returns those alternatives of a step that a test can have, or why it cannot have the last if there are none.
-fn those_possible(mut steps: Vec<Step>, spec: &TestSpec, space: &SearchSpace) -> Result<Vec<Step>, String> {
-    let mut refusal = String::new();
-    steps.retain(|step| space.check_aim(&step.when, &step.fault, spec).map_err(|why| refusal = why).is_ok());
-
-    if steps.is_empty() { Err(refusal) } else { Ok(steps) }
 }
 
 /// Replaces the placeholders and the units in the value of a key.

@@ -20,7 +20,7 @@ use crate::explore::Mechanism;
 use crate::explore::chance::draw_seed;
 use crate::explore::knowledge::Knowledge;
 use crate::explore::recording::Essence;
-use crate::explore::space::SearchSpace;
+use crate::explore::space::{Omission, SearchSpace};
 use crate::symptom::brief;
 
 /// The names and the texts of the files in `scripts/`, in the order of their turns.
@@ -55,8 +55,6 @@ pub(super) struct Drills {
     drawn: usize,
     /// How far the runs of the user's own drills have got. These are the first of all.
     own: Vec<Progress>,
-    /// Set if one of the user's drills had to be left out.
-    lacks_own: bool,
     /// The index of the drill of each test that has not ended.
     under_way: BTreeMap<TestId, usize>,
 }
@@ -79,7 +77,6 @@ enum Progress {
 impl Drills {
     pub(super) fn new(known: &mut Knowledge, own: &[DrillFile]) -> Drills {
         let mut all = Vec::new();
-        let mut lacks_own = false;
 
         for file in own {
             let fitting = match Drill::all_of(file, known) {
@@ -87,7 +84,7 @@ impl Drills {
                 Err(why) => {
                     tracing::warn!("the drill {} is left out: {why}", file.name);
                     known.space.leave_out(vec![format!("the drill {}", file.name)], &why);
-                    lacks_own = true;
+                    known.space.omission.get_or_insert(Omission::Drill);
                     continue;
                 }
             };
@@ -113,7 +110,7 @@ impl Drills {
         built_in.sort_by_key(|(round, _)| *round);
 
         all.extend(built_in.into_iter().map(|(_, drill)| drill));
-        Drills { all, drawn: 0, own, lacks_own, under_way: BTreeMap::new() }
+        Drills { all, drawn: 0, own, under_way: BTreeMap::new() }
     }
 }
 
@@ -162,7 +159,6 @@ impl Source for Drills {
 
         // A file may stand for several drills.
         reports.warnings.dedup();
-        reports.lacks_own_drill = self.lacks_own;
     }
 }
 
@@ -182,11 +178,11 @@ impl Drill {
             }
         }
 
-        let mut refusal = "the search has no action or feature for its placeholder".to_owned();
-        casts.retain(|cast| file.test(cast, 0, known).map_err(|why| refusal = why).is_ok());
         if casts.is_empty() {
-            return Err(refusal);
+            return Err("the search has no action or feature for its placeholder".to_owned());
         }
+
+        let casts = those_that_pass(casts, |cast| file.test(cast, 0, known).map(drop))?;
         Ok(casts.into_iter().map(|cast| Drill { file: file.clone(), cast }).collect())
     }
 
@@ -200,6 +196,24 @@ impl Drill {
         let estimate = known.palette(&spec).length(&spec.script);
         let spec = TestSpec { seed: draw_seed(rng), record_files: records_files(known), ..spec };
         Some(known.space.fitted_to_script(spec, estimate))
+    }
+}
+
+/// Returns the candidates that pass a check. If all are refused, it returns the reason for the last one.
+fn those_that_pass<T>(candidates: Vec<T>, check: impl Fn(&T) -> Result<(), String>) -> Result<Vec<T>, String> {
+    let mut passed = Vec::new();
+    let mut last_refusal = None;
+
+    for candidate in candidates {
+        match check(&candidate) {
+            Ok(()) => passed.push(candidate),
+            Err(why) => last_refusal = Some(why),
+        }
+    }
+
+    match last_refusal {
+        Some(why) if passed.is_empty() => Err(why),
+        _ => Ok(passed),
     }
 }
 
