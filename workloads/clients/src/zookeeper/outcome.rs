@@ -13,6 +13,7 @@ use crate::operation::{BAD_REPLY, Outcome};
 pub struct ErrorCode(pub i32);
 
 impl ErrorCode {
+    pub(super) const UNIMPLEMENTED: ErrorCode = ErrorCode(-6);
     /// The znode does not exist.
     pub const NO_NODE: ErrorCode = ErrorCode(-101);
     pub(super) const BAD_VERSION: ErrorCode = ErrorCode(-103);

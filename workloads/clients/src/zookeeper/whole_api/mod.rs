@@ -94,8 +94,8 @@ impl WholeApi {
         session.send(batch.slot, effect, &frames).await?;
 
         let mut replies = Vec::new();
-        for (request, xid) in batch.answered().iter().zip(xids) {
-            match receive_reply(session, batch.slot, effect, request, xid).await {
+        for (index, request) in batch.answered().iter().enumerate() {
+            match receive_reply(session, batch.slot, effect, request, &xids[index..]).await {
                 Ok(reply) => replies.push(reply),
 
                 // The refusal of one request says nothing of the others.
@@ -121,13 +121,14 @@ impl WholeApi {
     }
 }
 
-/// Waits for the reply to a request, and collects the events that come before it.
+/// Waits for the reply to a request, and collects the events that come before it. `open_xids` begins with its own xid,
+/// and has those of the requests that were sent after it.
 async fn receive_reply<S: FrameApi>(
     session: &mut S,
     slot: Slot,
     effect: Effect,
     request: &Request,
-    expected_xid: i32,
+    open_xids: &[i32],
 ) -> Result<Reply, ZooKeeperError> {
     let bad_reply = |Malformed| ZooKeeperError::BadReply(effect);
     let mut events = Vec::new();
@@ -140,7 +141,13 @@ async fn receive_reply<S: FrameApi>(
             events.push(decode::event(frame).map_err(bad_reply)?);
             continue;
         }
-        if head.xid != expected_xid {
+
+        // ZooKeeper refuses a type of request that it does not know at once, ahead of the replies to earlier ones: see
+        // its `UnimplementedRequestProcessor`.
+        if ErrorCode(head.error) == ErrorCode::UNIMPLEMENTED && open_xids[1..].contains(&head.xid) {
+            return Err(ZooKeeperError::Code(effect, ErrorCode::UNIMPLEMENTED));
+        }
+        if head.xid != open_xids[0] {
             return Err(bad_reply(Malformed));
         }
 
@@ -163,3 +170,6 @@ pub(crate) fn decode_as_anything(body: &Bytes) {
         let _answer = decode::answer(request, 0, body.clone());
     }
 }
+
+#[cfg(test)]
+mod tests;
