@@ -274,7 +274,7 @@ fn entries(log: &str) -> Vec<Entry<'_>> {
     let mut is_announced = false;
     entries.retain(|entry| {
         let announces = entry.line.starts_with("Exception ignored ");
-        let is_ignored = announces || is_announced && !entry.trace.is_empty();
+        let is_ignored = announces || is_announced;
         is_announced = announces;
         !is_ignored
     });
@@ -413,6 +413,14 @@ mod tests {
         let log = "Traceback (most recent call last):\n  File \"kv.py\", line 3, in load\nEOFError: no input\n\
                    Exception ignored in: <function Queue.__del__ at 0x7ffff70d6fc0>\n\
                    Traceback (most recent call last):\n  File \"kv.py\", line 9, in __del__\nAttributeError: head";
+        assert_words(log, "EOFError: no input", Some("load"));
+    }
+
+    #[test]
+    fn an_ignored_exception_need_not_have_a_traceback() {
+        let log = "Traceback (most recent call last):\n  File \"kv.py\", line 3, in load\nEOFError: no input\n\
+                   Exception ignored in: <generator object rows at 0x7ffff70d6fc0>\n\
+                   RuntimeError: generator ignored GeneratorExit";
         assert_words(log, "EOFError: no input", Some("load"));
     }
 
