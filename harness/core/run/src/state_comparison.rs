@@ -200,17 +200,20 @@ impl Answers {
         self.places.clear();
     }
 
-    /// Names two nodes of one group that have ended at different positions, if there are any.
+    /// Lists the last positions in each group whose nodes were not level in the end, if there is one.
     fn unlevel_ending(&self) -> Option<String> {
-        let mut pairs = self.last.iter().flat_map(|one| self.last.iter().map(move |other| (one, other)));
-        let ((one, first), (other, second)) =
-            pairs.find(|((_, first), (_, second))| first.group == second.group && first != second)?;
+        let is_unlevel = |place: &Place| self.last.values().any(|other| other.group == place.group && other != place);
+        let unlevel = self.last.iter().filter(|(_, place)| is_unlevel(place));
 
-        let shown = |place: &Place| shortened(&place.position, MAX_SHOWN_CHARS);
+        let positions: Vec<String> =
+            unlevel.map(|(node, place)| format!("{node} at {}", shortened(&place.position, MAX_SHOWN_CHARS))).collect();
+        if positions.is_empty() {
+            return None;
+        }
+
+        let positions = positions.join(", ");
         Some(format!(
-            "the last entries were not compared, since {one} has ended at position {} and {other} at {}",
-            shown(first),
-            shown(second)
+            "the last entries were not compared, since the nodes were last seen at different positions: {positions}"
         ))
     }
 
@@ -284,9 +287,9 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_stays_behind_is_named() {
-        let record = judged(&[("n1", "", 1, "a"), ("n2", "", 1, "a"), ("n1", "", 7, "b")]);
-        assert!(record.notes[1].ends_with("n1 has ended at position 7 and n2 at 1"), "{:?}", record.notes);
+    fn every_node_that_stays_behind_is_named() {
+        let record = judged(&[("n1", "", 1, "a"), ("n3", "", 1, "a"), ("n1", "", 7, "b"), ("n2", "", 6, "c")]);
+        assert!(record.notes[1].ends_with("n1 at 7, n2 at 6, n3 at 1"), "{:?}", record.notes);
     }
 
     #[test]
