@@ -23,7 +23,7 @@ use super::fault_set::points;
 use super::{FailpointStop, FaultSelector, Step, TimeRange, Trigger};
 
 /// The pause between two steps, in milliseconds: long enough for clients to see a healthy system again.
-const GAP: Range<u64> = 1_000..3_000;
+const GAP: Range<u64> = TimeRange::USUAL_GAP.milliseconds();
 /// Duration of a fault, in milliseconds.
 const HOLD: Range<u64> = TimeRange::USUAL_HOLD.milliseconds();
 /// Time from the first fault of a step to the second, in milliseconds.

@@ -23,6 +23,8 @@ pub struct TimeRange {
 impl TimeRange {
     /// The duration of a random fault outside of episodes: from about one election to several.
     pub const USUAL_HOLD: TimeRange = TimeRange { from: 2_000, to: 5_000 };
+    /// The pause between two random faults.
+    pub const USUAL_GAP: TimeRange = TimeRange { from: 1_000, to: 3_000 };
 
     /// Returns the range from half of a mean time to one and a half of it, within the limits of all ranges.
     pub fn around(mean: Duration) -> TimeRange {

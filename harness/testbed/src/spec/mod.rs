@@ -8,6 +8,7 @@ mod assignments;
 pub mod compiled_once;
 pub mod exhibit;
 mod options;
+mod recovery;
 pub mod require;
 mod resolved;
 mod system_file;

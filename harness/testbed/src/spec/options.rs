@@ -9,11 +9,10 @@
 //! applied, and for its flag. If not every value is valid, add its range to [`TestSpec::check`].
 
 use std::str::FromStr;
-use std::time::Duration;
 
 use clap::Args;
 use grudge_checkers::transactions::Isolation;
-use grudge_cluster::fault::{BackendKind, Fault, FaultKind, PacketFault};
+use grudge_cluster::fault::BackendKind;
 use grudge_console::exit::Failure;
 use grudge_console::heading;
 use grudge_console::names::{quoted, value_name};
@@ -45,8 +44,6 @@ const MAX_WORKERS: usize = 10_000;
 const MAX_KEYS: usize = 100_000;
 /// The maximum rate in operations per second; no machine reaches it, and `max` means no limit.
 const MAX_RATE: f64 = 1_000_000.0;
-/// The longest pause between two retransmissions of Linux, its `TCP_RTO_MAX`.
-const LONGEST_RETRANSMISSION_PAUSE: Duration = Duration::from_secs(120);
 /// The maximum of every duration.
 const MAX_DURATION: SignedDuration = SignedDuration::from_hours(24 * 30);
 
@@ -490,35 +487,6 @@ impl TestSpec {
         }
     }
 
-    /// Returns the time without progress after which the system has not recovered.
-    ///
-    /// Workers may have to wait for the lease of a dead client, which a new leader has just renewed. So a longer `ttl`
-    /// than usual stretches it.
-    ///
-    /// A long partition stretches the default, too. TCP doubles the pause between its retransmissions (RFC 6298, 5.5), so
-    /// a connection may stay silent after the heal for as long as the partition has lasted.
-    #[must_use]
-    pub fn time_to_recover(&self) -> Duration {
-        let for_leases = if self.ttl > defaults::ttl() { self.ttl * 2 } else { SignedDuration::ZERO };
-        let time = super::to_std(self.recovery.max(for_leases));
-        if self.recovery != defaults::recovery() {
-            return time;
-        }
-
-        let silence = self.longest_partition().min(LONGEST_RETRANSMISSION_PAUSE);
-        time.max(silence * 2)
-    }
-
-    /// Returns the longest time for which one of its faults can cut a link.
-    fn longest_partition(&self) -> Duration {
-        let steps = self.script.iter().filter(|step| cuts_links(&step.fault));
-        let scripted = steps.map(|step| step.hold.unwrap_or(super::to_std(self.time)));
-
-        let has_random_ones = self.faults.iter().any(|selector| selector.kind() == FaultKind::Partition);
-        let random = self.fault_hold.filter(|_| has_random_ones).map(TimeRange::longest);
-        scripted.chain(random).max().unwrap_or_default()
-    }
-
     /// Returns the default test of a system, with the system's default number of nodes if `nodes` is absent.
     #[must_use]
     pub fn usual(system: SystemRef, nodes: Option<usize>, seed: u64, backend: BackendKind) -> TestSpec {
@@ -715,16 +683,11 @@ impl TestSpec {
     }
 }
 
-/// Returns true for a fault that lets no packet through.
-fn cuts_links(fault: &Fault) -> bool {
-    matches!(fault, Fault::Partition(_) | Fault::Packets(PacketFault { loss: 100, .. }))
-}
-
 /// The time after which a client gives a call up, unless a test says otherwise.
 pub const USUAL_TIMEOUT: SignedDuration = SignedDuration::from_secs(2);
 
 /// Defaults that do not depend on the system.
-mod defaults {
+pub(super) mod defaults {
     use jiff::SignedDuration;
 
     pub(super) fn time() -> SignedDuration {
@@ -735,7 +698,7 @@ mod defaults {
         super::USUAL_TIMEOUT
     }
 
-    pub(super) fn ttl() -> SignedDuration {
+    pub fn ttl() -> SignedDuration {
         SignedDuration::from_secs(4)
     }
 
@@ -743,7 +706,7 @@ mod defaults {
         SignedDuration::from_secs(60)
     }
 
-    pub(super) fn recovery() -> SignedDuration {
+    pub fn recovery() -> SignedDuration {
         SignedDuration::from_secs(30)
     }
 }

@@ -46,35 +46,44 @@ fn flags_and_keys_set_the_same_options() {
     );
 }
 
-#[test]
-fn a_long_partition_stretches_the_default_time_to_recover() {
-    let seconds = |flags| with_flags(example(), flags).time_to_recover().as_secs();
+fn seconds_to_recover(flags: &str) -> u64 {
+    with_flags(example(), flags).time_to_recover().as_secs()
+}
 
-    assert_eq!(seconds("--fault-hold 10s"), 30);
-    assert_eq!(seconds("--fault-hold 1s..1m"), 120);
-    assert_eq!(seconds("--fault-hold 1h"), 240);
+fn seconds_to_recover_from(steps: &[&str]) -> u64 {
+    let script = steps.iter().map(|step| toml::from_str::<Step>(step).expect(step)).collect();
+    TestSpec { script, ..example() }.time_to_recover().as_secs()
 }
 
 #[test]
-fn only_the_partitions_of_a_script_stretch_the_time_to_recover() {
-    let steps = ["fault = 'partition:leader'\nhold = '40s'", "fault = 'kill:one'\nhold = '1m'"];
-    let script = steps.map(|step| toml::from_str::<Step>(step).expect(step)).into();
-
-    assert_eq!(TestSpec { script, ..example() }.time_to_recover().as_secs(), 80);
+fn a_long_partition_stretches_the_time_to_recover() {
+    assert_eq!(seconds_to_recover(""), 30);
+    assert_eq!(seconds_to_recover("--fault-hold 10s --fault-gap 10s"), 30);
+    assert_eq!(seconds_to_recover("--fault-hold 1s..1m --fault-gap 1m"), 120);
+    assert_eq!(seconds_to_recover("--fault-hold 1h --time 2h"), 240);
 }
 
 #[test]
-fn the_loss_of_all_packets_stretches_the_time_to_recover_like_a_partition() {
-    let seconds = |loss| {
-        let step = format!("fault.packets = {{ targets = 'leader', loss = {loss} }}\nhold = '40s'");
-        TestSpec { script: vec![toml::from_str(&step).expect("a step")], ..example() }.time_to_recover().as_secs()
-    };
-    assert_eq!([seconds(20), seconds(100)], [30, 80]);
+fn random_partitions_with_short_gaps_count_as_one() {
+    assert_eq!(seconds_to_recover("--fault-hold 14s --fault-gap 200ms --time 1m"), 120);
 }
 
 #[test]
-fn a_chosen_time_to_recover_holds_after_a_long_partition() {
-    assert_eq!(with_flags(example(), "--fault-hold 1m --recovery 5s").time_to_recover().as_secs(), 5);
+fn the_partitions_of_a_script_add_up_and_its_other_faults_do_not() {
+    let steps = ["fault = 'partition:leader'\nhold = '10s'\nrepeat = 4", "fault = 'kill:one'\nhold = '1m'"];
+    assert_eq!(seconds_to_recover_from(&steps), 80);
+}
+
+#[test]
+fn lost_packets_stretch_the_time_to_recover_and_late_ones_do_not() {
+    assert_eq!(seconds_to_recover_from(&["fault.packets = { targets = 'all', loss = 95 }\nhold = '40s'"]), 80);
+    assert_eq!(seconds_to_recover_from(&["fault.packets = { targets = 'all', delay = '1s' }\nhold = '40s'"]), 30);
+}
+
+#[test]
+fn only_a_lowered_time_to_recover_holds_after_a_long_partition() {
+    assert_eq!(seconds_to_recover("--fault-hold 1m --time 1m --recovery 5s"), 5);
+    assert_eq!(seconds_to_recover("--fault-hold 1m --time 1m --recovery 31s"), 120);
 }
 
 #[test]
