@@ -151,8 +151,8 @@ fn a_search_that_cannot_run_a_drill_of_the_user_is_inconclusive_and_names_the_st
     fs::write(folder.path().join("mine.toml"), drill).expect("it is written");
 
     let report = json(folder.path(), "explore raft --drill mine.toml --seed 1 --runs 1 --time 3s --rate 10", 2);
-    let left_out = report["outlook"]["left-out"].to_string();
-    assert!(left_out.contains("step 2: ") && left_out.contains("n7"), "{left_out}");
+    let doubt = text(&report["doubt"]);
+    assert!(doubt.contains("mine.toml cannot be run: step 2: ") && doubt.contains("n7"), "{doubt}");
 }
 
 #[test]
@@ -290,8 +290,13 @@ fn a_vote_that_is_not_written_shows_at_the_next_restart() {
 fn a_search_on_real_processes_learns_cues_from_outside() {
     let Some(_turn) = binary::turn("a_search_on_real_processes_learns_cues_from_outside") else { return };
     let folder = folder();
-    let line =
-        "explore raft --real --nodes 3 --faults kill --seed 1 --runs 1 --time 3s --jobs 3 --without failpoints --json";
+
+    // A cue must soon follow its fault. The first run measures what is soon on this machine.
+    let drill = "[[script]]\nwhen = { calm = '500ms' }\nfault = 'kill:leader'\nhold = '2s'\nrepeat = 2";
+    fs::write(folder.path().join("elections.toml"), drill).expect("it is written");
+
+    let line = "explore raft --real --nodes 3 --faults kill --drill elections.toml --sources drills --seed 1 --runs 2 \
+                --jobs 1 --without failpoints --json";
     let output = binary::command(folder.path(), line).output().expect("grudge starts");
     assert!(matches!(output.status.code(), Some(0 | 2)), "{}", printed(&output));
 

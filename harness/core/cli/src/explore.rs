@@ -187,7 +187,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
 fn suggest_next_step(args: &ExploreArgs, report: &SearchReport) {
     match report.first_failure() {
         Some(run) => next_step::suggest("read the counterexample", &format!("report {}", next_step::argument(run))),
-        None if report.is_exhausted() => {}
+        None if !report.may_gain_from_time() => {}
         None => {
             let minutes = (2 * args.budget.as_mins()).max(MIN_SUGGESTED_MINUTES);
             let world = if report.has_fallen_back() { " --real" } else { "" };

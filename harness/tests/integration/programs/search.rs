@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Checkout, assert_has};
+use super::{Checkout, SYSTEM, assert_has};
 use crate::binary::{command, is_installed, printed};
 
 const REPLACING: &str = include_str!("replacing.py");
@@ -52,6 +52,17 @@ fn a_kept_run_is_known_to_repeat_and_lists_its_last_calls() {
     let run = report["defects"][0]["signs"][0]["run"].as_str().expect("the failing run is kept");
     assert_has(&checkout.read(&format!("{run}/results.json")), r#""has-repeated": true"#);
     assert_has(&checkout.read(&format!("{run}/world/calls.txt")), " n1 ");
+}
+
+#[test]
+fn a_parameter_with_which_the_server_does_not_start_is_given_up() {
+    let Some(checkout) = Checkout::new("synced") else { return };
+    let picky = r#"["sh", "-c", "[ {set:log} = old ] && exec python3 {here}/server.py {ip} {data}"]"#;
+    let system = SYSTEM.replace(r#"["python3", "{here}/server.py", "{ip}", "{data}"]"#, picky);
+    checkout.write("mine.toml", &format!("{system}parameters.log = {{ default = 'old', values = ['old', 'new'] }}"));
+
+    let report = checkout.search("--sources episodes --runs 8 --time 1s --jobs 1", &[0, 2]);
+    assert_has(&report["outlook"]["left-out"].to_string(), r#"["log=new"]"#);
 }
 
 #[test]

@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use super::coverage::Coverage;
 use super::defects::Defect;
+use super::doubt::Doubt;
 use super::search::Search;
 use super::{Exploration, Mechanism, Progress, SearchEnd, SearchRequest};
 
@@ -54,7 +55,7 @@ pub(super) struct FrontEnds {
     obstacle: Option<String>,
     /// The reason why one of them has proven nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
-    doubt: Option<&'static str>,
+    doubt: Option<Doubt>,
     #[serde(skip)]
     pub(super) defects: Vec<Defect>,
 }
@@ -125,7 +126,7 @@ impl FrontEnds {
         match round {
             Ok(SearchEnd::Report(report)) => {
                 self.runs += report.coverage.drawn_runs();
-                self.doubt = self.doubt.or(report.doubt);
+                self.doubt = self.doubt.take().or(report.doubt);
                 coverage.requests.extend(report.coverage.requests);
                 self.rounds.push(report.folder);
                 self.defects.extend(report.defects);
@@ -139,7 +140,7 @@ impl FrontEnds {
 impl fmt::Display for FrontEnds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "front ends: {} as programs", counted(self.runs, "run"))?;
-        if let Some(doubt) = self.doubt {
+        if let Some(doubt) = &self.doubt {
             write!(f, "; a round has proven nothing, since {doubt}")?;
         }
 

@@ -19,8 +19,10 @@ mod corpus;
 mod coverage;
 mod defects;
 mod discovery;
+mod doubt;
 mod drawn_test;
 mod effort;
+mod failed_starts;
 mod failover;
 mod fallback;
 mod front_ends;
@@ -55,6 +57,7 @@ use std::time::{Duration, Instant};
 use control::Control;
 use corpus::Corpus;
 use coverage::Outlook;
+use doubt::Doubt;
 pub use fallback::Obstacle;
 pub use front_ends::AsPrograms;
 use front_ends::FrontEnds;
@@ -71,8 +74,8 @@ use recording::Recording;
 pub use report::SearchReport;
 use search::Search;
 pub use sources::{DrillFile, SourceName};
+use space::SearchSpace;
 pub use space::{LeftOut, SearchRequest};
-use space::{Omission, SearchSpace};
 pub use stored::StoredSearch;
 
 use super::suite::shard::Shard;
@@ -238,7 +241,7 @@ impl Exploration<'_> {
             doubt: None,
             notes: Vec::new(),
         };
-        report.doubt = report.find_doubt(known.space.omission);
+        report.doubt = report.find_doubt(known.space.omission.clone());
         report.notes = report.notes(&reports.warnings);
         report.save(&folder)?;
         Ok(SearchEnd::Report(Box::new(report)))
@@ -289,7 +292,7 @@ impl Exploration<'_> {
             && !space.can_ask_for_leader()
             && control.as_ref().is_some_and(Recording::has_leader);
 
-        space.omission = lacking.iter().any(|kind| space.is_named(*kind)).then_some(Omission::Fault);
+        space.omission = lacking.iter().any(|kind| space.is_named(*kind)).then_some(Doubt::LacksFault);
         let why = format!("this machine cannot inject them; `{} doctor` says why", program::name());
         space.remove_faults(&lacking, &why);
         space.require_faults()?;

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use super::coverage::{Coverage, Outlook};
 use super::defects::Defect;
+use super::doubt::Doubt;
 use super::failover::MissedElection;
 use super::front_ends::FrontEnds;
 use super::measurements::Measurements;
@@ -20,7 +21,6 @@ use super::real_try::RealTry;
 use super::scheduler::SourceTally;
 use super::sources::checklist::{CrashPointReport, MessageReport, PointReport};
 use super::sources::outages::OutageMatrix;
-use super::space::Omission;
 use super::{Mechanism, StoredSearch};
 use crate::suite::shard::Shard;
 
@@ -69,39 +69,36 @@ pub struct SearchReport {
     pub(super) folder: String,
     /// The reason for the verdict `unknown`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) doubt: Option<&'static str>,
+    pub(super) doubt: Option<Doubt>,
     /// Sentences about the ways in which it has tested less than it seems to, or not where it was asked to.
     pub(super) notes: Vec<String>,
 }
 
 impl SearchReport {
-    /// Returns true if its sources have no further tests, so that a longer search would add nothing.
-    pub fn is_exhausted(&self) -> bool {
-        self.outlook.is_exhausted
+    /// Returns true unless its sources have no further tests, or it is inconclusive for a reason that would stay.
+    pub fn may_gain_from_time(&self) -> bool {
+        !self.outlook.is_exhausted && self.doubt.as_ref().is_none_or(Doubt::may_pass_with_time)
     }
 
     /// Returns the reason why the search says nothing although it has found no defect, if so.
-    pub(super) fn find_doubt(&self, omission: Option<Omission>) -> Option<&'static str> {
+    pub(super) fn find_doubt(&self, omission: Option<Doubt>) -> Option<Doubt> {
         let drawn = self.coverage.drawn_runs() + self.coverage.failed_starts();
         if !self.defects.is_empty() {
             None
         } else if self.interrupted {
-            Some("the search was interrupted")
-        } else if let Some(omission) = omission {
-            Some(match omission {
-                Omission::Fault => "a fault that --faults names cannot be injected here, and was left out",
-                Omission::Drill => "a drill that --drill names cannot be run, and was left out",
-            })
+            Some(Doubt::Interrupted)
+        } else if omission.is_some() {
+            omission
         } else if self.coverage.has_excused_run {
-            Some("a node has given up after the simulation had refused a call or slowed it down; search with --real")
+            Some(Doubt::ExcusedNode)
         } else if self.simulated && self.real_tries.iter().any(RealTry::leaves_spin_open) {
-            Some("a node has spun in a run that real processes did not repeat; simulate its test.toml again")
+            Some(Doubt::UnexplainedSpin)
         } else if self.lacks_failover() {
-            Some("no node replaced a leader that was cut off, so failover was not tested in all runs")
+            Some(Doubt::NoFailover)
         } else if drawn == 0 {
-            Some("the budget was too short for any run with a fault")
+            Some(Doubt::NoRunWithFault)
         } else if self.coverage.runs_with_faults <= drawn / 2 {
-            Some("most runs could not be checked, or had no fault")
+            Some(Doubt::FewCheckedRuns)
         } else {
             None
         }

@@ -4,7 +4,6 @@
 //! The corpus is saved every minute and with each finding. Of the inconclusive runs, the first for each of up to eight
 //! reasons is kept.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,6 +21,7 @@ use super::announcer::Announcer;
 use super::circumstances::Circumstances;
 use super::coverage::Coverage;
 use super::discovery::Discovery;
+use super::failed_starts::FailedStarts;
 use super::fallback::{self, Halts, Obstacle};
 use super::planner::Planner;
 use super::queue::{Basis, Queue};
@@ -34,9 +34,6 @@ use super::{Exploration, Progress};
 /// The search ends when so many more tests have failed to start than have been run. A few that fail at its
 /// beginning say nothing about the rest.
 const MAX_EXCESS_FAILURES: u64 = 32;
-/// So many tests with a number of nodes must fail to start, and none succeed, before that number is given up. One
-/// may have been bad luck.
-const MAX_FAILED_STARTS: u32 = 2;
 /// The corpus is saved so often, and with each discovery. A search that is killed loses no more.
 const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// A run of programs that hardly advances is waited for at least so long.
@@ -62,8 +59,7 @@ pub(super) struct Search<'a> {
     pub(super) budget: Budget,
     /// The time for the search once it has found something. The rest is for shrinking.
     with_discoveries: Budget,
-    /// The tests whose clusters did not start, by their number of nodes.
-    failed_starts: BTreeMap<usize, u32>,
+    failed_starts: FailedStarts,
     queue: Queue,
     /// What was known when the test that has last begun was drawn.
     basis: Option<Arc<Basis>>,
@@ -95,7 +91,7 @@ impl<'a> Search<'a> {
             began,
             with_discoveries: Budget::of(with_discoveries.saturating_sub(began.elapsed())),
             budget: Budget::of(settings.budget_after(began.elapsed())),
-            failed_starts: BTreeMap::new(),
+            failed_starts: FailedStarts::default(),
             queue: Queue::default(),
             basis: None,
             halts: Halts::default(),
@@ -286,15 +282,8 @@ impl<'a> Search<'a> {
         tracing::info!("{} could not be run: {failure}", spec.name());
         self.coverage.add_error(&failure);
 
-        let failed = self.failed_starts.entry(spec.nodes).or_default();
-        *failed += u32::from(matches!(failure, Failure::Harness(_)));
-
-        let space = &mut self.planner.known.space;
-        let is_hopeless = *failed >= MAX_FAILED_STARTS && !self.coverage.nodes.contains_key(&spec.nodes);
-        if is_hopeless && spec.nodes != space.base().nodes && space.nodes.iter().any(|(nodes, _)| *nodes == spec.nodes)
-        {
-            space.nodes.retain(|(nodes, _)| *nodes != spec.nodes);
-            space.leave_out(vec![format!("{} nodes", spec.nodes)], "the system does not start with them");
+        if matches!(failure, Failure::Harness(_)) {
+            self.failed_starts.add(spec, &self.coverage, &mut self.planner.known.space);
         }
 
         if self.coverage.failed_starts() > MAX_EXCESS_FAILURES + self.coverage.runs {

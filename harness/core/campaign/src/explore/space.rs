@@ -27,6 +27,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::chance::Chance;
+use super::doubt::Doubt;
 use super::effort::Effort;
 
 /// Workloads that show most defects of replication, beside the system's own. They get most of the runs.
@@ -148,15 +149,8 @@ pub(super) struct SearchSpace {
     pub(super) nodes: Vec<(usize, u32)>,
     pub(super) parameters: BTreeMap<String, Vec<ParameterValue>>,
     pub(super) left_out: Vec<LeftOut>,
-    /// The first of the things that the user has named, and that the search has to do without.
-    pub(super) omission: Option<Omission>,
-}
-
-/// The kind of a thing that the user has named, and that is left out. A search that finds nothing is then inconclusive.
-#[derive(Clone, Copy)]
-pub(super) enum Omission {
-    Fault,
-    Drill,
+    /// The first thing that the user has named, and that the search has to do without.
+    pub(super) omission: Option<Doubt>,
 }
 
 impl SearchRequest {

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use grudge_testbed::console::exit::Failure;
-use grudge_testbed::nemesis::Step;
 use grudge_testbed::nemesis::episodes::TimeScale;
+use grudge_testbed::nemesis::{Step, unrolled};
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 use serde::Deserialize;
@@ -90,9 +90,14 @@ impl DrillFile {
         let cast = Cast { action: "action:any".to_owned(), node: "n1".to_owned(), workload: String::new() };
 
         file.timeout.as_deref().map(|timeout| times::evaluate(timeout, scale)).transpose()?;
+
+        let mut script = Vec::new();
         for (table, number) in file.script.iter().zip(1..) {
-            alternatives(table, &cast, scale).map_err(|why| format!("step {number}: {why}"))?;
+            let steps = alternatives(table, &cast, scale).map_err(|why| format!("step {number}: {why}"))?;
+            script.extend(steps.into_iter().next());
         }
+        unrolled(&script)?;
+
         Ok(DrillFile { name: name.to_owned(), ..file })
     }
 

@@ -18,9 +18,10 @@ use super::episodes::records_files;
 use super::{Claim, Source, SourceName, SourceReports, TestId};
 use crate::explore::Mechanism;
 use crate::explore::chance::draw_seed;
+use crate::explore::doubt::Doubt;
 use crate::explore::knowledge::Knowledge;
 use crate::explore::recording::Essence;
-use crate::explore::space::{Omission, SearchSpace};
+use crate::explore::space::SearchSpace;
 use crate::symptom::brief;
 
 /// The names and the texts of the files in `scripts/`, in the order of their turns.
@@ -84,7 +85,7 @@ impl Drills {
                 Err(why) => {
                     tracing::warn!("the drill {} is left out: {why}", file.name);
                     known.space.leave_out(vec![format!("the drill {}", file.name)], &why);
-                    known.space.omission.get_or_insert(Omission::Drill);
+                    known.space.omission.get_or_insert(Doubt::LacksDrill { name: file.name.clone(), why });
                     continue;
                 }
             };

@@ -101,3 +101,9 @@ fn a_mistake_in_a_file_is_named_with_its_step() {
         assert!(why.contains(sentence), "{why}");
     }
 }
+
+#[test]
+fn a_repetition_that_no_test_could_have_is_refused() {
+    let refusal = DrillFile::parse("mine", "[[script]]\nwhen = { at = '3s' }\nfault = 'kill:one'\nrepeat = 2").err();
+    assert!(refusal.is_some_and(|why| why.contains("a step with `at` cannot be repeated")));
+}
