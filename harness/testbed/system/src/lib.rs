@@ -204,6 +204,10 @@ pub struct System {
     /// A wrong name is only a warning when the file is read, but a search that needs the key is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerates: Option<Vec<String>>,
+    /// `true` says that a node refuses work after an error of its disk until it is restarted. Grudge then restarts it
+    /// after the last fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restart_after_disk_errors: bool,
     /// Optional workloads that a search should also use: `container`, `ttl`, `persistent-watch`, `reconfig`.
     ///
     /// A wrong name is only a warning when the file is read, but a search that needs the key is refused.

@@ -83,3 +83,26 @@ fn a_program_that_was_just_written_to_a_disk_can_be_executed() {
 
     checkout.run(POWER, 0);
 }
+
+/// Simulates a server that refuses all writes after a failed fsync, with these further lines in its file.
+fn run_after_failed_fsync(lines: &str, code: i32) -> Option<String> {
+    let checkout = Checkout::new("stopping")?;
+    let system = SYSTEM.replace("body = ", "failed = [{ status = 503 }], body = ");
+    checkout.write("mine.toml", &format!("{system}{lines}"));
+
+    let test = "system = 'mine.toml'\ntime = '2s'\nrate = 20.0\nconcurrency = 2\nrecovery = '3s'\nseed = 1\n[[script]]\n\
+                when = { at = '500ms' }\nfault.disk = { targets = 'all', trouble = 'fsync-error' }\nhold = '1s'";
+    checkout.write("errors.toml", test);
+    Some(checkout.run("sim errors.toml", code))
+}
+
+#[test]
+fn a_server_that_is_stuck_after_a_disk_error_is_invalid_and_the_key_for_that_is_named() {
+    let Some(summary) = run_after_failed_fsync("", 1) else { return };
+    assert_has(&summary, "restart-after-disk-errors");
+}
+
+#[test]
+fn a_server_that_needs_a_restart_after_a_disk_error_gets_one() {
+    run_after_failed_fsync("restart-after-disk-errors = true", 0);
+}

@@ -5,6 +5,7 @@ cached    each is written, and never fsynced
 buffered  they wait in the process until its buffer is full
 racy      as `synced`, but a read puts its value back after a system call that it makes without the lock
 queued    it uses a message queue of System V, which the simulation does not have
+stopping  as `synced`, but after a failed fsync it refuses all writes until it is restarted
 ringed    as `synced`, but it needs io_uring at a restart, which the simulation refuses
 """
 
@@ -28,6 +29,7 @@ if mode == "ringed" and path.stat().st_size:
 values = {line.split()[0]: line.split()[1] for line in path.read_text().splitlines() if line.endswith(" .")}
 log.write("\n")
 lock = threading.Lock()
+stopped = threading.Event()
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -42,12 +44,18 @@ class Handler(BaseHTTPRequestHandler):
     def do_PUT(self):
         value = self.rfile.read(int(self.headers["Content-Length"])).decode()
         with lock:
+            if stopped.is_set():
+                return self.answer(503)
             values[self.path] = value
             log.write(f"{self.path} {value} .\n")
             if mode != "buffered":
                 log.flush()
             if mode in ("synced", "ringed", "racy"):
                 os.fsync(log)
+            if mode == "stopping":
+                stopped.set()
+                os.fsync(log)
+                stopped.clear()
             if mode == "queued":
                 ctypes.CDLL(None).msgget(0, 0)
         self.answer(200)

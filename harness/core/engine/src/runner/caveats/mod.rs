@@ -8,7 +8,7 @@ mod answers;
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_testbed::fault::{FaultKind, Preparation};
+use grudge_testbed::fault::{Fault, FaultKind, Preparation};
 use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::System;
@@ -80,6 +80,21 @@ impl Caveat {
             places.join(", ")
         );
         (hits_disks && !places.is_empty()).then(|| Caveat::warning("shared volumes", sentence))
+    }
+
+    /// Creates the one for a system that has not recovered after errors of its disks, and may not be meant to.
+    pub fn stuck_after_disk_errors(spec: &TestSpec, system: &System, judgements: &[CheckRecord]) -> Option<Caveat> {
+        let fails_calls = |fault: &Fault| matches!(fault, Fault::Disk(disk) if disk.trouble.can_kill());
+        let has_errors = spec.script.iter().any(|step| fails_calls(&step.fault))
+            || spec.faults.iter().any(|selector| selector.kind() == FaultKind::Disk);
+
+        let liveness = judgements.iter().find(|record| CheckId::Liveness.made(record))?;
+        let is_stuck = matches!(liveness.verdict, Verdict::Invalid { .. });
+
+        let sentence = "if a node is meant to refuse work after one until it is restarted, write \
+                        `restart-after-disk-errors = true` in the system's file";
+        (has_errors && is_stuck && !system.restart_after_disk_errors)
+            .then(|| Caveat::warning("disk errors", sentence.to_owned()))
     }
 
     /// Creates the one for nodes that have ended as if their work were done, if there are any.
