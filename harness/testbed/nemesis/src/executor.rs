@@ -222,6 +222,24 @@ impl FaultExecutor {
         self.report.unhealed = self.backend.heal_all().await.err().map(|error| error.to_string());
     }
 
+    /// Injects a fault that is not in the schedule, and ends it as soon as it is proven.
+    pub(super) async fn inject_and_end(&mut self, fault: &Fault, log: &mut impl FaultLog) -> Result<()> {
+        let number = self.scheduler.schedule().faults.len() + 1;
+        let measured = |phase, outcome| Measured::at_once(phase, fault.kind(), outcome);
+
+        log.write(NemesisEvent::invoke(Phase::Start, fault)).await?;
+        let begun = match self.backend.begin(fault, &mut self.rng).await {
+            Ok(begun) => begun,
+            Err(error) => return self.record_as(number, &measured(Phase::Start, Err(error)), log).await.map(drop),
+        };
+        let beginning = begun.proof.clone().receipt().await;
+        self.record_as(number, &measured(Phase::Start, beginning), log).await?;
+
+        log.write(NemesisEvent::invoke(Phase::Stop, &begun.fault)).await?;
+        let end = async { self.backend.end(begun).await?.receipt().await }.await;
+        self.record_as(number, &measured(Phase::Stop, end), log).await.map(drop)
+    }
+
     pub fn into_report(self) -> NemesisReport {
         let leader_changes = self.scheduler.leader_changes();
         let outage_without_failover = self.scheduler.outage_without_failover();
@@ -312,6 +330,11 @@ impl FaultExecutor {
 
     /// Counts a measurement and writes its row. Returns the time of the row.
     async fn record(&mut self, step: StepId, measured: &Measured, log: &mut impl FaultLog) -> Result<Duration> {
+        self.record_as(self.scheduler.number(step), measured, log).await
+    }
+
+    /// Does the same for the fault with this number.
+    async fn record_as(&mut self, number: usize, measured: &Measured, log: &mut impl FaultLog) -> Result<Duration> {
         match (&measured.outcome, measured.phase) {
             (Ok(_), Phase::Start) => self.report.in_force += 1,
             (Ok(_), Phase::Stop) => {}
@@ -327,7 +350,7 @@ impl FaultExecutor {
                 self.report.add_unproven(error);
             }
         }
-        log.write(measured.row(self.scheduler.number(step))?).await
+        log.write(measured.row(number)?).await
     }
 }
 

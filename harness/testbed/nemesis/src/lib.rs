@@ -17,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use futures::future::{BoxFuture, poll_immediate};
 use grudge_clients::worker::Overtime;
-use grudge_cluster::fault::FaultError;
+use grudge_cluster::fault::{Fault, FaultError};
 use grudge_console::stop::Stop;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -31,6 +31,7 @@ mod executor;
 mod fault_set;
 mod fault_times;
 mod generator;
+mod last_restart;
 mod operations;
 mod repeat;
 pub mod row;
@@ -203,7 +204,20 @@ impl Nemesis {
         }
 
         state.executor.heal_all().await;
+
+        if let Some(restart) = self.last_restart(&state.executor.scheduler) {
+            state.executor.inject_and_end(&restart, &mut self).await?;
+        }
         Ok(state.executor.into_report())
+    }
+
+    /// Returns the [restart](last_restart) that the system needs before it can recover, if any.
+    fn last_restart(&self, scheduler: &FaultScheduler) -> Option<Fault> {
+        let system = self.cluster.nodes_observer()?.system.as_ref()?;
+        if !system.restart_after_disk_errors || self.is_cut_short() {
+            return None;
+        }
+        last_restart::after_disk_errors(scheduler.schedule())
     }
 
     /// In a simulation, a request for a role costs more than an operation, so few are made unless a step needs them.

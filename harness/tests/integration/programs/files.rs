@@ -104,5 +104,6 @@ fn a_server_that_is_stuck_after_a_disk_error_is_invalid_and_the_key_for_that_is_
 
 #[test]
 fn a_server_that_needs_a_restart_after_a_disk_error_gets_one() {
-    run_after_failed_fsync("restart-after-disk-errors = true", 0);
+    let Some(summary) = run_after_failed_fsync("restart-after-disk-errors = true", 0) else { return };
+    assert_has(&summary, "stop n1");
 }

@@ -33,6 +33,7 @@ impl FailedStarts {
         self.0.push(suspect.clone());
 
         if self.0.iter().filter(|earlier| *earlier == suspect).count() >= MAX_FAILED_STARTS {
+            tracing::warn!("the system does not start with {suspect}, which is left out of the search");
             suspect.remove_from(space);
             space.leave_out(vec![suspect.to_string()], "the system does not start with this setting");
         }

@@ -80,7 +80,6 @@ pub struct NodeStart {
     pub bootstrap: Vec<String>,
     pub join: Vec<String>,
     pub setup: Vec<String>,
-    pub restart_after_disk_errors: bool,
     pub user: Option<String>,
     pub service: Service,
     /// The paths that show where the project of its system lies.
@@ -193,7 +192,6 @@ fn start(
         bootstrap: line_if(id.0 == 1, &system.bootstrap),
         join: line_if(id.0 > 1, &system.join),
         setup: line_if(id.0 == 1, &system.setup),
-        restart_after_disk_errors: system.restart_after_disk_errors,
         user: launch.user(),
         service: launch.service()?,
         project: spec.system.project_paths(),

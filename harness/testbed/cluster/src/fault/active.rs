@@ -72,8 +72,6 @@ pub(crate) struct ActiveFaults {
     pub has_others: bool,
     /// Nodes that no other fault may start, since work without the lock is preparing their start.
     pub reserved: BTreeSet<usize>,
-    /// Nodes that need a restart after errors of their disks, and have had a failing disk since their last start.
-    pub awaiting_restart: BTreeSet<usize>,
 }
 
 #[async_trait]
@@ -88,13 +86,8 @@ impl Attachment for ActiveFaults {
 impl ClusterState {
     /// Returns the faults that are active on this cluster.
     pub(super) fn faults(&self) -> &ActiveFaults {
-        static NONE: ActiveFaults = ActiveFaults {
-            entries: BTreeMap::new(),
-            last: 0,
-            has_others: false,
-            reserved: BTreeSet::new(),
-            awaiting_restart: BTreeSet::new(),
-        };
+        static NONE: ActiveFaults =
+            ActiveFaults { entries: BTreeMap::new(), last: 0, has_others: false, reserved: BTreeSet::new() };
 
         // Nothing is attached before the first fault.
         self.attachments.get().unwrap_or(&NONE)

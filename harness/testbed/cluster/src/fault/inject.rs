@@ -13,7 +13,7 @@ use super::targets::{ClientCandidates, ClientTargets, ClusterView, choose_leader
 use super::{Fault, FaultError, Proof, Receipt, mechanisms};
 use crate::cluster::{Cluster, ClusterState};
 use crate::fault::kinds::client::until_held;
-use crate::fault::kinds::kill::{kill, start_again};
+use crate::fault::kinds::kill::start_again;
 
 /// A fault that was injected and proven.
 #[derive(Clone, Debug, PartialEq)]
@@ -202,11 +202,8 @@ impl Cluster {
         }
 
         let decided = Instant::now();
-        let exited = self.restart_exited_nodes(&mut *self.state.lock().await).await;
-        let stuck = self.restart_after_disk_errors(&mut *self.state.lock().await).await;
-        for recovery in exited.into_iter().chain(stuck) {
-            ends.push(recovery.map(|recovery| recovery.into_proof(self).timed_from(decided)));
-        }
+        let restarted = self.restart_exited_nodes(&mut *self.state.lock().await).await;
+        ends.extend(restarted.map(|recovery| Ok(recovery?.into_proof(self).timed_from(decided))));
 
         let receipts = join_all(ends.into_iter().map(|proof| async { proof?.receipt().await })).await;
         self.await_end_of_restarts().await;
@@ -226,21 +223,6 @@ impl Cluster {
         let mut exited = state.to_be_started(&all).await;
         exited.retain(|node| state.processes[*node].exited_as_tolerated());
         if exited.is_empty() { None } else { Some(start_again(state, &exited).await) }
-    }
-
-    /// Restarts the nodes that may refuse all work since an error of their disks, as their operator would.
-    async fn restart_after_disk_errors(&self, state: &mut ClusterState) -> Option<Result<Recovery, FaultError>> {
-        let mut nodes = Vec::from_iter(state.faults().awaiting_restart.iter().copied());
-        nodes.retain(|node| state.processes[*node].is_running());
-        if nodes.is_empty() {
-            return None;
-        }
-
-        tracing::info!("{}: restarted after errors of the disk", state.joined_names(&nodes));
-        Some(match kill(state, &nodes).await {
-            Ok(_) => start_again(state, &nodes).await,
-            Err(error) => Err(error),
-        })
     }
 }
 

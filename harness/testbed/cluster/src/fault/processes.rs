@@ -47,7 +47,6 @@ impl ClusterState {
                 return Err(FaultError::no_receipt(&fault, seen));
             }
             process.restart(&self.crashes).map_err(|error| FaultError::failed(&fault, error))?;
-            self.faults_mut().awaiting_restart.remove(node);
         }
 
         self.reapply_faults(nodes).await?;

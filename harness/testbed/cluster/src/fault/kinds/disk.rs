@@ -193,7 +193,6 @@ impl ActiveFault for BrokenDisks {
         let dead = state.to_be_started(nodes).await;
         if self.trouble.can_kill() {
             state.end_excuses_after_shutdowns(&cluster.shared(), nodes);
-            state.note_disk_errors(nodes);
         }
 
         let starting = state.restart(&dead).await?;
@@ -219,18 +218,6 @@ impl ActiveFault for BrokenDisks {
 
         let checks: Vec<_> = checks.collect();
         Some(async move { try_join_all(checks).await.map(drop) }.boxed())
-    }
-}
-
-impl ClusterState {
-    /// Remembers those of these nodes that have to be restarted after the last fault. It is not done sooner, since what
-    /// they acknowledge in between shows whether they have handled the error.
-    fn note_disk_errors(&mut self, nodes: &[usize]) {
-        for &node in nodes {
-            if self.processes[node].launcher.start.restart_after_disk_errors {
-                self.faults_mut().awaiting_restart.insert(node);
-            }
-        }
     }
 }
 

@@ -90,6 +90,14 @@ impl From<StopSignal> for String {
     }
 }
 
+impl StopFault {
+    /// Creates one with the usual signal and grace.
+    #[must_use]
+    pub fn usual(targets: Targets) -> StopFault {
+        StopFault { targets, signal: StopSignal(Signal::SIGTERM), grace: DEFAULT_GRACE }
+    }
+}
+
 impl Definition for StopFault {
     const ABOUT: &'static About = &About {
         on_hosts: true,
@@ -109,7 +117,7 @@ impl Definition for StopFault {
     }
 
     fn draw(targets: Targets, _: &mut ChaCha8Rng) -> StopFault {
-        StopFault { targets, signal: StopSignal(Signal::SIGTERM), grace: DEFAULT_GRACE }
+        StopFault::usual(targets)
     }
 
     fn likely_targets() -> Vec<(u32, Targets)> {
