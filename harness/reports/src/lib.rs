@@ -242,12 +242,20 @@ impl Results {
         self.write_paired(folder, &PairedHistory::new(history)?)
     }
 
+    /// Writes only `results.json`, from which the other two can be made later.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write_json(&self, folder: &RunFolder) -> Result<()> {
+        store::write(&folder.results(), self.to_json()?.as_bytes())
+    }
+
     /// Writes the same files as [`Results::write`] for a history that is already paired.
     ///
     /// # Errors
     /// A file cannot be written.
     pub fn write_paired(&self, folder: &RunFolder, history: &PairedHistory<'_>) -> Result<()> {
-        store::write(&folder.results(), self.to_json()?.as_bytes())?;
+        self.write_json(folder)?;
 
         let run = html::RunView {
             results: self,

@@ -54,7 +54,7 @@ pub fn finish(
     }
 
     match report {
-        Report::Later => store::write(&folder.results(), results.to_json()?.as_bytes())?,
+        Report::Later => results.write_json(&folder)?,
         Report::Now => results.write_paired(&folder, history)?,
     }
     Ok(FinishedRun { results, folder })

@@ -213,7 +213,7 @@ impl PreparedRun {
         judgements.extend(compared.await);
 
         let mask = system.log_mask();
-        caveats.extend(Caveat::stuck_after_disk_errors(&spec, &system, &judgements));
+        caveats.extend(Caveat::stuck_after_disk_errors(&folder, &system, &judgements));
         for caveat in caveats {
             caveat.add_to(&mut judgements);
         }

@@ -217,14 +217,14 @@ impl FaultExecutor {
         self.held.is_some()
     }
 
-    /// Ends whatever faults are left.
-    pub async fn heal_all(&mut self) {
+    /// Ends whatever faults are left. Returns true if that has succeeded.
+    pub async fn heal_all(&mut self) -> bool {
         self.report.unhealed = self.backend.heal_all().await.err().map(|error| error.to_string());
+        self.report.unhealed.is_none()
     }
 
     /// Injects a fault that is not in the schedule, and ends it as soon as it is proven.
-    pub(super) async fn inject_and_end(&mut self, fault: &Fault, log: &mut impl FaultLog) -> Result<()> {
-        let number = self.scheduler.schedule().faults.len() + 1;
+    pub(super) async fn inject_and_end(&mut self, number: usize, fault: &Fault, log: &mut impl FaultLog) -> Result<()> {
         let measured = |phase, outcome| Measured::at_once(phase, fault.kind(), outcome);
 
         log.write(NemesisEvent::invoke(Phase::Start, fault)).await?;

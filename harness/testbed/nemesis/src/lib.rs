@@ -17,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use futures::future::{BoxFuture, poll_immediate};
 use grudge_clients::worker::Overtime;
-use grudge_cluster::fault::{Fault, FaultError};
+use grudge_cluster::fault::FaultError;
 use grudge_console::stop::Stop;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -31,7 +31,7 @@ mod executor;
 mod fault_set;
 mod fault_times;
 mod generator;
-mod last_restart;
+pub mod last_restart;
 mod operations;
 mod repeat;
 pub mod row;
@@ -203,21 +203,26 @@ impl Nemesis {
             }
         }
 
-        state.executor.heal_all().await;
-
-        if let Some(restart) = self.last_restart(&state.executor.scheduler) {
-            state.executor.inject_and_end(&restart, &mut self).await?;
+        if state.executor.heal_all().await {
+            self.restart_after_disk_errors(&mut state.executor).await?;
         }
         Ok(state.executor.into_report())
     }
 
-    /// Returns the [restart](last_restart) that the system needs before it can recover, if any.
-    fn last_restart(&self, scheduler: &FaultScheduler) -> Option<Fault> {
-        let system = self.cluster.nodes_observer()?.system.as_ref()?;
-        if !system.restart_after_disk_errors || self.is_cut_short() {
-            return None;
+    /// Makes the [restarts](last_restart) that the system needs before it can recover.
+    async fn restart_after_disk_errors(&mut self, executor: &mut FaultExecutor) -> Result<()> {
+        let Some(system) = self.cluster.nodes_observer().and_then(|observer| observer.system.as_ref()) else {
+            return Ok(());
+        };
+
+        let schedule = executor.scheduler.schedule();
+        for (number, stop) in (schedule.faults.len() + 1..).zip(last_restart::stops(system, schedule)) {
+            if self.is_cut_short() {
+                break;
+            }
+            executor.inject_and_end(number, &stop, self).await?;
         }
-        last_restart::after_disk_errors(scheduler.schedule())
+        Ok(())
     }
 
     /// In a simulation, a request for a role costs more than an operation, so few are made unless a step needs them.

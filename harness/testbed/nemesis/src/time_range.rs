@@ -32,6 +32,11 @@ impl TimeRange {
         TimeRange { from: milliseconds(mean / 2), to: milliseconds(mean * 3 / 2).max(1) }
     }
 
+    /// Returns its lower end.
+    pub const fn shortest(self) -> Duration {
+        Duration::from_millis(self.from)
+    }
+
     /// Returns its upper end.
     pub const fn longest(self) -> Duration {
         Duration::from_millis(self.to)

@@ -54,7 +54,7 @@ impl TestSpec {
         }
 
         let hold = self.fault_hold.unwrap_or(TimeRange::USUAL_HOLD).longest();
-        let gap = self.fault_gap.unwrap_or(TimeRange::USUAL_GAP).longest();
+        let gap = self.fault_gap.unwrap_or(TimeRange::USUAL_GAP).shortest();
 
         // The next retransmission is sure to come within a gap only if that outlasts the fault.
         let time = to_std(self.time);

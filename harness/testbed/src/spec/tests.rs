@@ -66,6 +66,7 @@ fn a_long_partition_stretches_the_time_to_recover() {
 #[test]
 fn random_partitions_with_short_gaps_count_as_one() {
     assert_eq!(seconds_to_recover("--fault-hold 14s --fault-gap 200ms --time 1m"), 120);
+    assert_eq!(seconds_to_recover("--fault-hold 14s --fault-gap 200ms..20s --time 1m"), 120);
 }
 
 #[test]

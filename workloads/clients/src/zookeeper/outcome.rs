@@ -22,6 +22,12 @@ impl ErrorCode {
     pub const SESSION_EXPIRED: ErrorCode = ErrorCode(-112);
     pub(super) const SESSION_MOVED: ErrorCode = ErrorCode(-118);
 
+    /// Returns true if it says nothing of a request's own merit: a lost connection, an unknown request, a timeout, an
+    /// expired or moved session, a server that only reads, or one that is overloaded.
+    pub(super) fn is_obstacle(self) -> bool {
+        matches!(self.0, -4 | -6 | -7 | -112 | -118 | -119 | -127)
+    }
+
     /// Returns its name in histories and messages.
     pub(super) fn token(self) -> &'static str {
         self.refusal().unwrap_or_else(|| self.unknown_token())

@@ -8,6 +8,7 @@ use grudge_testbed::console::names::value_name;
 use grudge_testbed::finding::first_words;
 use grudge_testbed::nemesis::episodes::cues::Cue;
 use grudge_testbed::nemesis::points;
+use grudge_testbed::system::ParameterValue;
 use serde::{Deserialize, Serialize};
 
 use super::functions::ProgramReport;
@@ -142,7 +143,7 @@ impl Coverage {
         }
         *self.nodes.entry(essence.spec.nodes).or_default() += 1;
         for (name, value) in &essence.spec.parameters {
-            *self.parameters.entry(format!("{name}={value}")).or_default() += 1;
+            *self.parameters.entry(assignment(name, value)).or_default() += 1;
         }
 
         for fault in essence.schedule.faults.iter().filter(|fault| fault.done.is_some()) {
@@ -244,4 +245,9 @@ impl Setback {
         let example = || brief(reason);
         all.entry(first_words(reason)).or_insert_with(|| Setback::like(example())).runs += 1;
     }
+}
+
+/// Spells a parameter with its value as reports do, such as `snapshot-count=5`.
+pub(super) fn assignment(name: &str, value: &ParameterValue) -> String {
+    format!("{name}={value}")
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::system::ParameterValue;
 
-use super::coverage::Coverage;
+use super::coverage::{Coverage, assignment};
 use super::space::SearchSpace;
 
 /// So many tests with a setting must fail to start, and none succeed, before it is given up. One may have been bad luck.
@@ -59,7 +59,7 @@ impl Setting {
     fn has_worked(&self, coverage: &Coverage) -> bool {
         match self {
             Setting::Nodes(nodes) => coverage.nodes.contains_key(nodes),
-            Setting::Parameter { .. } => coverage.parameters.contains_key(&self.to_string()),
+            Setting::Parameter { name, value } => coverage.parameters.contains_key(&assignment(name, value)),
         }
     }
 
@@ -77,7 +77,7 @@ impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Setting::Nodes(nodes) => write!(f, "{nodes} nodes"),
-            Setting::Parameter { name, value } => write!(f, "{name}={value}"),
+            Setting::Parameter { name, value } => f.write_str(&assignment(name, value)),
         }
     }
 }

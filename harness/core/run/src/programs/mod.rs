@@ -149,7 +149,7 @@ fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<F
 
     if digest_of(&second) == digest_of(first) {
         note_repetition(&mut second.results, None);
-        write_results(&second.folder, &second.results)?;
+        second.results.write_json(&second.folder)?;
     } else {
         // These are the calls of the times at which the other run has failed.
         drop(fs::remove_file(world_file(&second.folder, SYSTEM_CALLS)));
@@ -194,7 +194,7 @@ fn run_order(
     let mut results = results_of(spec, &folder, started, report)?;
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 
-    write_results(&folder, &results)?;
+    results.write_json(&folder)?;
     Ok(FinishedRun::new(results, folder))
 }
 
@@ -214,7 +214,7 @@ pub fn conclude(FinishedRun { mut results, folder, .. }: FinishedRun) -> Result<
                 .map_or_else(|failure| Some(format!("the second run failed: {failure}")), |it| again.difference(&it));
             note_repetition(&mut results, difference);
         }
-        write_results(&folder, &results)?;
+        results.write_json(&folder)?;
     }
 
     Ok(FinishedRun::new(grudge_reports::rewrite(&folder)?, folder))
@@ -231,7 +231,7 @@ pub fn repeat(recorded: &RunFolder, spec: &TestSpec, store: &Path) -> Result<Fin
     let mut results = results_of(spec, &again.folder, started, report)?;
     note_repetition(&mut results, difference);
 
-    write_results(&again.folder, &results)?;
+    results.write_json(&again.folder)?;
     Ok(FinishedRun::new(grudge_reports::rewrite(&again.folder)?, again.folder))
 }
 
@@ -261,10 +261,6 @@ pub fn trace(recorded: &RunFolder, spec: &TestSpec, times: std::ops::Range<Durat
         tracing::warn!("this is not the recorded run: {difference}");
     }
     Ok(fs::read_to_string(world_file(&again.folder, SYSTEM_CALLS)).context("cannot read the list of calls")?)
-}
-
-fn write_results(folder: &RunFolder, results: &Results) -> anyhow::Result<()> {
-    store::write(&folder.results(), results.to_json()?.as_bytes())
 }
 
 fn world_file(folder: &RunFolder, name: &str) -> PathBuf {

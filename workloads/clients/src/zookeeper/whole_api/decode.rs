@@ -8,11 +8,8 @@ use grudge_checkers_apis::znodes::{
 };
 
 use super::encode;
+use crate::zookeeper::outcome::ErrorCode;
 use crate::zookeeper::wire::{self, Malformed, op, take_buffer, take_string};
-
-/// The codes that say nothing of a request's own merit: a lost connection, an unknown request, a timeout, an expired or
-/// moved session, a server that only reads, and one that is overloaded.
-const OBSTACLES: [i32; 7] = [-4, -6, -7, -112, -118, -119, -127];
 
 /// Decodes the first frame of a connection. Returns none if the session has expired.
 pub(super) fn granted(frame: Bytes) -> Result<Option<Granted>, Malformed> {
@@ -48,7 +45,7 @@ pub(super) fn obstacle(request: &Request, answer: &Answer) -> Option<i32> {
     // A `multi` of a session that has expired has that error in the place of a part.
     let answers = if matches!(request, Request::Multi(_)) { answer.parts() } else { std::slice::from_ref(answer) };
     answers.iter().find_map(|answer| match answer {
-        Answer::Error(Code::Other(code)) if OBSTACLES.contains(code) => Some(*code),
+        Answer::Error(Code::Other(code)) if ErrorCode(*code).is_obstacle() => Some(*code),
         _ => None,
     })
 }

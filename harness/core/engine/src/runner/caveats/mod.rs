@@ -8,9 +8,11 @@ mod answers;
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_testbed::fault::{Fault, FaultKind, Preparation};
+use grudge_testbed::fault::{FaultKind, Preparation};
 use grudge_testbed::finding::CheckId;
+use grudge_testbed::nemesis::{Schedule, last_restart};
 use grudge_testbed::spec::TestSpec;
+use grudge_testbed::store::RunFolder;
 use grudge_testbed::system::System;
 use grudge_workloads::check::CheckRecord;
 pub use grudge_workloads::check::Warning;
@@ -83,18 +85,21 @@ impl Caveat {
     }
 
     /// Creates the one for a system that has not recovered after errors of its disks, and may not be meant to.
-    pub fn stuck_after_disk_errors(spec: &TestSpec, system: &System, judgements: &[CheckRecord]) -> Option<Caveat> {
-        let fails_calls = |fault: &Fault| matches!(fault, Fault::Disk(disk) if disk.trouble.can_kill());
-        let has_errors = spec.script.iter().any(|step| fails_calls(&step.fault))
-            || spec.faults.iter().any(|selector| selector.kind() == FaultKind::Disk);
-
+    pub fn stuck_after_disk_errors(folder: &RunFolder, system: &System, judgements: &[CheckRecord]) -> Option<Caveat> {
         let liveness = judgements.iter().find(|record| CheckId::Liveness.made(record))?;
-        let is_stuck = matches!(liveness.verdict, Verdict::Invalid { .. });
+        if system.restart_after_disk_errors || !matches!(liveness.verdict, Verdict::Invalid { .. }) {
+            return None;
+        }
+
+        // The advice helps only if following it would restart a node.
+        let schedule = Schedule::read(&folder.schedule()).ok()?;
+        if last_restart::nodes_with_disk_errors(&schedule).is_empty() {
+            return None;
+        }
 
         let sentence = "if a node is meant to refuse work after one until it is restarted, write \
                         `restart-after-disk-errors = true` in the system's file";
-        (has_errors && is_stuck && !system.restart_after_disk_errors)
-            .then(|| Caveat::warning("disk errors", sentence.to_owned()))
+        Some(Caveat::warning("disk errors", sentence.to_owned()))
     }
 
     /// Creates the one for nodes that have ended as if their work were done, if there are any.
