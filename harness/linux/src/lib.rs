@@ -2,6 +2,7 @@
 // Some code serves only what a feature adds.
 #![cfg_attr(not(feature = "disks"), allow(dead_code))]
 
+pub mod attic;
 pub mod clock;
 pub mod container;
 pub mod disk;

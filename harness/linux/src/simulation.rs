@@ -36,6 +36,7 @@ pub const WITHOUT_LEAK_CHECK: (&str, &str) = ("LSAN_OPTIONS", "detect_leaks=0");
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 static IS_INSIDE: AtomicBool = AtomicBool::new(false);
+static IS_BRANCH: AtomicBool = AtomicBool::new(false);
 
 /// A request to the world. Nodes are given by their indices.
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,6 +48,12 @@ pub enum Request {
     /// Ends the part of the run that repeats. From now on, time passes as it does on the real machine. The answer has
     /// the [`Handicaps`] of that part.
     Finish,
+    /// Marks a point at which the world may take a snapshot, before the next request.
+    Reach(BranchPoint),
+    /// Asks whether the world has gone on from a snapshot at the last such point.
+    HasBranched,
+    /// Draws all further random choices from this seed.
+    Reseed(u64),
 
     /// Cuts exactly these links.
     Cut(Links),
@@ -92,6 +99,15 @@ pub enum Request {
 
     /// Counts events in an eventfd of the caller, for as long as that is open.
     Subscribe(Topic, RawFd),
+}
+
+/// A point of a run from which other tests can go on, if they are the same until then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum BranchPoint {
+    /// The cluster is ready, and no client has come yet.
+    Start,
+    /// The trigger of the step with this index in the script has fired, and its fault is about to be injected.
+    Step(usize),
 }
 
 /// The ways in which a world has treated programs worse than Linux would have, each as a sentence. Most programs cope
@@ -188,6 +204,21 @@ pub fn enter() {
 /// Returns true if this process runs in a world.
 pub fn is_inside() -> bool {
     IS_INSIDE.load(Ordering::SeqCst)
+}
+
+/// Tells the world that the run has come to a branch point. Returns true if it goes on from a snapshot here: its folder
+/// may then have another test, which the caller has to follow.
+pub fn reach(point: BranchPoint) -> io::Result<bool> {
+    tell(&Request::Reach(point))?;
+
+    let has_branched = ask(&Request::HasBranched)?;
+    IS_BRANCH.fetch_or(has_branched, Ordering::SeqCst);
+    Ok(has_branched)
+}
+
+/// Returns true if this run has gone on from any snapshot.
+pub fn is_branch() -> bool {
+    IS_BRANCH.load(Ordering::SeqCst)
 }
 
 /// Makes a request that has no answer.

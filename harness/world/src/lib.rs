@@ -112,6 +112,7 @@ use x86_64 as arch;
 
 pub use arch::can_trap_cpuid;
 pub use coverage::FunctionRecord;
+pub use grudge_snapshot::{Snapshot, Storage, Survey};
 pub use halt::{Halt, Place};
 pub use kernel_files::sys_files;
 #[doc(hidden)]

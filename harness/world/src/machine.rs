@@ -80,6 +80,12 @@ impl Machines {
         Machines { all: all.collect(), nodes, processors, slack }
     }
 
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        for (index, machine) in self.all.iter_mut().enumerate() {
+            machine.random = Stream::Random(MachineId(index)).of(seed);
+        }
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.all.len()
     }

@@ -90,6 +90,9 @@ pub(super) struct ExploreArgs {
     /// Switch parts of the search off, to see what they contribute
     #[arg(long, value_name = "PART,…", value_delimiter = ',', help_heading = SEARCH)]
     pub(super) without: Vec<Mechanism>,
+    /// Run each test that has gone on from a snapshot again from its beginning, and warn if the two runs differ
+    #[arg(long, help_heading = SEARCH)]
+    pub(super) audit_branches: bool,
     #[command(flatten)]
     pub(super) spec: SpecArgs,
     /// Write the report, the failing runs and the corpus below this directory
@@ -156,6 +159,7 @@ pub(super) fn run(args: &ExploreArgs) -> Result<Exit, Failure> {
         until_failure: args.until_failure,
         shrink: args.shrink.map(SignedDuration::unsigned_abs),
         without: &args.without,
+        audits_branches: args.audit_branches,
         sources: &args.sources,
         drills: &drills,
         fresh: args.fresh,

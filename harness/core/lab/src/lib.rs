@@ -31,7 +31,7 @@ pub use branching::Branching;
 pub use budget::Budget;
 use clusters::Clusters;
 pub use cost::Cost;
-pub use grudge_run::sim::{Branch, Study};
+pub use grudge_run::sim::{Branch, Snapshots, Study};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::BackendKind;

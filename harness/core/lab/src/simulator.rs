@@ -2,9 +2,10 @@
 //!
 //! What a campaign learns does not depend on the number of threads, unless its budget ends first.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use grudge_run::programs::trunks::Trunks;
 use grudge_run::{programs, sim};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
@@ -25,6 +26,8 @@ pub(super) struct Simulator {
     pub(super) has_log: bool,
     /// The stores of its runs, if its nodes are programs. State machines need none.
     stores: Option<Mutex<Stores>>,
+    /// Present if the folders of those runs are temporary. One that lasts has to be whole.
+    trunks: Option<Arc<Trunks>>,
 }
 
 /// The tests of a campaign, as work for a pool.
@@ -42,17 +45,21 @@ struct Done<T> {
 
 impl Simulator {
     pub(super) fn new(jobs: usize) -> Simulator {
-        Simulator { jobs, has_log: false, stores: None }
+        Simulator { jobs, has_log: false, stores: None, trunks: None }
     }
 
     pub(super) fn of_programs(jobs: usize, folders: Folders) -> Simulator {
-        Simulator { stores: Some(Mutex::new(Stores::new(folders))), ..Simulator::new(jobs) }
+        let trunks = match &folders {
+            Folders::Temporary(store) => Some(Arc::new(Trunks::new(store.clone(), jobs))),
+            Folders::Lasting(_) => None,
+        };
+        Simulator { stores: Some(Mutex::new(Stores::new(folders))), trunks, ..Simulator::new(jobs) }
     }
 
-    /// Creates another with the same settings.
+    /// Creates another with the same settings, and the same snapshots.
     pub(super) fn another(&self) -> Simulator {
         match self.folders() {
-            Some(folders) => Simulator::of_programs(self.jobs, folders),
+            Some(folders) => Simulator { trunks: self.trunks.clone(), ..Simulator::of_programs(self.jobs, folders) },
             None => Simulator::new(self.jobs),
         }
     }
@@ -74,7 +81,7 @@ impl Simulator {
 
     pub(super) fn run_one(&self, job: &Job, stop: &Stop) -> Result<Trial, Failure> {
         if let Some(stores) = &self.stores {
-            return run_programs(job, stores, stop);
+            return run_programs(job, stores, self.trunks.as_deref(), stop);
         }
 
         let simulate = || sim::study(&job.spec, job.study);
@@ -119,10 +126,15 @@ impl<'a, C: Campaign> Work<'a, Done<C::Essence>> for Runs<'a, C> {
     }
 }
 
-fn run_programs(Job { spec, study, .. }: &Job, stores: &Mutex<Stores>, stop: &Stop) -> Result<Trial, Failure> {
+fn run_programs(
+    Job { spec, study, .. }: &Job,
+    stores: &Mutex<Stores>,
+    trunks: Option<&Trunks>,
+    stop: &Stop,
+) -> Result<Trial, Failure> {
     let began = Instant::now();
     let (store, temporary) = stores.lock().expect("no holder panics").next()?;
-    let run = programs::study(stop, spec, *study, &store)?;
+    let run = programs::study(stop, spec, *study, &store, trunks)?;
 
     // A temporary run gets its report if it is kept.
     let run = if temporary.is_some() { run } else { programs::conclude(run)? };

@@ -298,6 +298,12 @@ impl Trial {
             _ => return Ok(()),
         };
 
+        if programs::is_branch(&stored.run) {
+            stored.run = programs::conclude(programs::run_without_snapshots(&stored.run, store)?)?;
+            stored.temporary = None;
+            return Ok(());
+        }
+
         let results = &stored.run.results;
         let is_simulated = results.environment.simulated;
         let kept = RunFolder::create(

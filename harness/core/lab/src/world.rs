@@ -137,6 +137,11 @@ impl World {
         }
     }
 
+    /// Returns true if its runs can go on from the [snapshots](super::Snapshots) of others that have begun alike.
+    pub fn has_snapshots(self) -> bool {
+        self.0 == BackendKind::Programs
+    }
+
     /// Returns true if its runs have the check `replicas`, which looks into the nodes.
     pub fn checks_replicas(self) -> bool {
         self.0 == BackendKind::Simulation

@@ -16,7 +16,7 @@ use grudge_testbed::console::logging;
 use grudge_testbed::console::stop::Stop;
 use grudge_testbed::fault::{BackendKind, FaultKind};
 use grudge_testbed::spec::exhibit::ExhibitFiles;
-use grudge_testbed::spec::{self, TestSpec};
+use grudge_testbed::spec::{self, Start, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::{SecretMask, System};
 use grudge_workloads::check::CheckRecord;
@@ -28,6 +28,7 @@ use jiff::Timestamp;
 
 use crate::deployment::{Deployment, RunningCluster};
 use crate::folder::Report;
+use crate::programs::branch;
 use crate::runner::caveats::Caveat;
 use crate::runner::{Run, RunResult, messages};
 use crate::state_comparison::StateComparison;
@@ -130,29 +131,34 @@ impl PreparedRun {
     }
 
     async fn perform(self, mut stop: Stop) -> Result<FinishedRun, Failure> {
-        let PreparedRun { spec, system, mut workload, deployment, started, folder, left_out, row, report } = self;
+        let PreparedRun { mut spec, system, mut workload, deployment, started, folder, left_out, row, report } = self;
         tracing::info!(seed = spec.seed, "running {}", spec.name());
         // On hosts the system is not installed here.
         let version = if deployment.is_local() { system.installation().version().await } else { None };
         system.installation().check_version(version.as_deref())?;
 
-        let scheduler =
-            spec.scheduler(system.replica, system.clients().leaders()).with_overtime(spec::to_std(spec.max_overtime()));
-
-        let cluster_spec =
-            session::cluster_spec(&system, spec.nodes, &spec.bugs, spec.seed, spec.preparations(), &folder);
+        let Start { nodes, bugs, first_leader, seed, preparations, .. } = spec.start();
+        let cluster_spec = session::cluster_spec(&system, nodes, &bugs, seed, preparations, &folder);
         let cluster = session::up(deployment.up(cluster_spec, &spec.kinds()), &mut stop).await;
         let cluster = cluster.map_err(|failure| start_advice::add(failure, &system))?;
 
         let reported = if system.release.is_some() { cluster.running_version().await } else { None };
         system.installation().check_version(reported.as_deref())?;
 
-        if let Some(wanted) = &spec.first_leader {
+        if let Some(wanted) = &first_leader {
             let backend = cluster.fault_backend();
             let elected = first_leader::elect(wanted, &system, cluster.observer(), &*backend);
             let failed = |error| Failure::from(anyhow!("cannot make {wanted} the first leader: {error}"));
             session::up(elected.map_err(failed), &mut stop).await?;
         }
+
+        if let Some(other) = branch::after_start(&spec, &folder)? {
+            (_, workload) = other.resolve(BackendKind::Programs)?;
+            spec = other;
+        }
+
+        let scheduler =
+            spec.scheduler(system.replica, system.clients().leaders()).with_overtime(spec::to_std(spec.max_overtime()));
 
         // Containers can be created in the sandbox, which exists only on this machine.
         let clients = clients(&spec, &system, &workload, &folder, deployment.is_local())?;
@@ -183,7 +189,7 @@ impl PreparedRun {
             // sentinel does.
             roaming: system.clients().has_program() || system.protocol.is_some_and(Protocol::follows_leader),
             concurrency: spec.concurrency,
-            scheduler,
+            scheduler: branch::before_steps(scheduler, &folder),
             seed: spec.seed,
             time: spec::to_std(spec.time),
             recovery: spec.time_to_recover(),
@@ -206,6 +212,7 @@ impl PreparedRun {
         cluster.down().await;
         let RunResult { history, positions, mut judgements, longest_stall, leader_changes } = outcome?;
 
+        let spec = branch::final_test(spec, &folder)?;
         let history = positions.resolve(&history);
         let network = router.map(|router| messages::report(&router, &spec.workload, &history));
         let message_counts = network.as_ref().map(|network| network.counts);

@@ -20,7 +20,7 @@ use procfs::process::Process;
 
 use super::Machine;
 use crate::disk::{FILE_SYSTEM_NAME, Layer, MACHINE_FOLDER};
-use crate::sandbox;
+use crate::{sandbox, simulation};
 
 pub(super) const HOSTS: &str = "/etc/hosts";
 
@@ -233,18 +233,27 @@ impl Root<'_> {
 /// Mounts an overlay of a folder at a place.
 pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path) -> io::Result<()> {
     make_like(&layer.upper, folder)?;
-    fs::create_dir_all(&layer.work)?;
+    let work = if simulation::is_inside() { unused_subfolder(&layer.work) } else { layer.work.clone() };
+    fs::create_dir_all(&work)?;
 
     // Descriptors stand for the folders, since colons and commas in a name would end an option.
     let open = |path: &Path| File::options().read(true).custom_flags(libc::O_PATH).open(path);
-    let folders = [("lowerdir", open(folder)?), ("upperdir", open(&layer.upper)?), ("workdir", open(&layer.work)?)];
+    let folders = [("lowerdir", open(folder)?), ("upperdir", open(&layer.upper)?), ("workdir", open(&work)?)];
     let options = folders.iter().map(|(key, folder)| format!("{key}=/proc/self/fd/{},", folder.as_raw_fd()));
 
     // With an index, the mount of the node's last start would have to be gone already.
     let mut options = options.collect::<String>() + "index=off";
     // Only root may have folders of the lower layer renamed.
     options += if sandbox::has_all_users() { ",redirect_dir=on" } else { ",userxattr" };
+    // Folders keep their inodes also when the overlay has to forget them for a snapshot.
+    options += if simulation::is_inside() { ",xino=on" } else { "" };
     Ok(mount(Some("overlay"), place, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?)
+}
+
+/// Returns a folder for the work of a new overlay. Mounting one empties that, and so would break the overlay of an earlier
+/// start, to which a snapshot may return.
+fn unused_subfolder(folder: &Path) -> PathBuf {
+    folder.join(fs::read_dir(folder).map_or(0, Iterator::count).to_string())
 }
 
 /// Writes a line to the node's log, where it explains data that a loss of power has taken.
@@ -280,6 +289,11 @@ pub(crate) fn bind(from: &Path, place: &Path) -> io::Result<()> {
 
 /// Removes a mount as soon as nothing uses it. A failure is only logged, since all mounts end with the sandbox.
 pub(crate) fn detach(place: &Path) {
+    // The next branch of its snapshot needs it.
+    if simulation::is_branch() {
+        return;
+    }
+
     if let Err(error) = umount2(place, MntFlags::MNT_DETACH) {
         tracing::debug!("cannot unmount {}: {error}", place.display());
     }

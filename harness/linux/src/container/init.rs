@@ -145,6 +145,7 @@ fn create_container(launch: &Launch) -> io::Result<()> {
 
     // A simulated node has no use for interfaces, but abstract Unix sockets must not connect it with others.
     if launch.simulated_node.is_some() {
+        simulation::enter();
         unshare(CloneFlags::CLONE_NEWNET)?;
     }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::layers::WHITEOUT;
 use super::state::{DiskState, NodeFile};
 use super::{DATA, FilePattern, Flip};
+use crate::attic;
 
 /// Number of draws to find a byte that is not zero, since many files consist mostly of zeros.
 const DRAWS: usize = 64;
@@ -128,7 +129,7 @@ pub(super) fn damage(state: &mut DiskState, order: &DamageOrder, trash: &Path) -
             }
             FileDamage::Remove => {
                 let path = state.durable_path(&file.on_disk)?;
-                fs::remove_file(&path)?;
+                attic::remove_file(&path)?;
 
                 // The machine's file of that name must not show through.
                 if file.path.is_absolute() && file.path.exists() {
@@ -156,7 +157,7 @@ pub(super) fn restore(state: &mut DiskState, copies: Vec<FileCopy>) -> io::Resul
     for FileCopy { of, mut content } in copies {
         let path = state.durable_path(&of.on_disk)?;
         if fs::metadata(&path).is_ok_and(|present| present.mode() == WHITEOUT) {
-            fs::remove_file(&path)?;
+            attic::remove_file(&path)?;
         }
 
         let present = fs::metadata(&path).ok();

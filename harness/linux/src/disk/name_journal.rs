@@ -14,6 +14,7 @@ use nix::sys::stat::{FileStat, SFlag, fstatat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use super::{errno, reopened};
+use crate::attic;
 
 /// A name in a folder.
 #[derive(Clone, Debug)]
@@ -32,11 +33,12 @@ impl EntryName {
     }
 
     pub(super) fn remove(&self) -> Result<(), Errno> {
-        let how = if is_folder(&self.stat()?) { UnlinkatFlags::RemoveDir } else { UnlinkatFlags::NoRemoveDir };
-        unlinkat(&self.folder, self.name.as_os_str(), how)
+        let stat = self.stat()?;
+        let how = if is_folder(&stat) { UnlinkatFlags::RemoveDir } else { UnlinkatFlags::NoRemoveDir };
+        attic::removing(&stat, || unlinkat(&self.folder, self.name.as_os_str(), how))
     }
 
-    fn rename(&self, to: &EntryName) -> Result<(), Errno> {
+    pub(super) fn rename(&self, to: &EntryName) -> Result<(), Errno> {
         renameat(&self.folder, self.name.as_os_str(), &to.folder, to.name.as_os_str())
     }
 }

@@ -25,6 +25,7 @@ use super::layers::{self, MACHINE_FOLDER};
 use super::mapped_pages::{MappedFile, MappedId, WHOLE_FILE};
 use super::state::{DiskState, ROOT};
 use super::{DATA, DiskCommand, DiskDefects, DiskResponse, FileCall, Moment, errno};
+use crate::attic;
 
 /// A disk without a mount.
 #[derive(Debug)]
@@ -491,9 +492,11 @@ impl SimulatedDisk {
 }
 
 impl Drop for SimulatedDisk {
-    /// Leaves in the folder what the node has written, and nothing else.
+    /// Leaves in the folder what the node has written, and nothing else. A snapshot still needs the rest.
     fn drop(&mut self) {
-        harness_file::remove(&self.home);
+        if !attic::is_in_use() {
+            harness_file::remove(&self.home);
+        }
     }
 }
 

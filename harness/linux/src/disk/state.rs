@@ -25,6 +25,7 @@ use super::layers::{MACHINE_FOLDER, WHITEOUT, path_of_node, with_whiteout};
 use super::mapped_pages::ChangedPage;
 use super::name_journal::{EntryName, NameJournal, is_folder};
 use super::{COMMIT_AFTER, DiskDefects, Loss, WRITE_BACK_AFTER, errno, reopened};
+use crate::attic;
 
 /// The inode number of the root for the kernel.
 pub(super) const ROOT: u64 = 1;
@@ -342,7 +343,7 @@ impl DiskState {
     pub(super) fn unlink(&mut self, folder: u64, name: &OsStr) -> SysResult<()> {
         let at = self.name(folder, name)?;
         if self.is_control_file(folder, name) {
-            return unlinkat(&at.folder, name, UnlinkatFlags::NoRemoveDir);
+            return attic::removing(&at.stat()?, || unlinkat(&at.folder, name, UnlinkatFlags::NoRemoveDir));
         }
         let now = self.now();
         self.journal.remove(at, now)
@@ -372,7 +373,10 @@ impl DiskState {
 
         match how {
             // Control files bypass the journal, so that no loss of power changes them.
-            0 if control => nix::fcntl::renameat(&from.folder, from.name.as_os_str(), &to.folder, to.name.as_os_str()),
+            0 if control => match to.stat() {
+                Ok(replaced) => attic::removing(&replaced, || from.rename(&to)),
+                Err(_) => from.rename(&to),
+            },
             0 => self.journal.rename(from, to, now),
             nix::libc::RENAME_NOREPLACE if to.exists() => Err(Errno::EEXIST),
             nix::libc::RENAME_NOREPLACE => self.journal.rename(from, to, now),

@@ -47,7 +47,7 @@ struct ConnectedSocket {
 }
 
 /// A `sock_diag` socket in one namespace.
-struct SockDiag(Socket);
+pub(super) struct SockDiag(Socket);
 
 /// Resets all connections of the nodes `of` with other nodes.
 pub(super) fn reset(namespaces: &[OwnedFd], of: &[usize]) -> io::Result<Resets> {
@@ -135,7 +135,7 @@ fn connection_names(ends: &[ConnectionEnd]) -> Vec<String> {
 }
 
 impl SockDiag {
-    fn open() -> io::Result<SockDiag> {
+    pub(super) fn open() -> io::Result<SockDiag> {
         netlink::connect(NETLINK_SOCK_DIAG).map(SockDiag)
     }
 
@@ -173,7 +173,7 @@ impl SockDiag {
         }
     }
 
-    fn ask<M>(&self, request: M, flags: u16, mut each: impl FnMut(M)) -> io::Result<()>
+    pub(super) fn ask<M>(&self, request: M, flags: u16, mut each: impl FnMut(M)) -> io::Result<()>
     where
         M: NetlinkSerializable + NetlinkDeserializable + Into<NetlinkPayload<M>>,
     {

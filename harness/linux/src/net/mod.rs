@@ -22,6 +22,7 @@ pub mod packet_probe;
 mod reachability;
 mod sampler;
 pub mod switch;
+mod unix_sockets;
 mod veth;
 pub mod wire;
 
@@ -45,6 +46,7 @@ pub use sampler::{Sampler, Samples, Wait};
 pub use switch::{BUCKET, LinkConditions, PacketCounters, QUEUE};
 use switch::{Ports, RunningSwitch};
 use tokio::sync::Mutex;
+pub use unix_sockets::{UnixSocket, unix_sockets};
 pub use veth::inside;
 use veth::{Bridge, NodeNamespace};
 

@@ -57,7 +57,7 @@ pub use operations::OperationTriggers;
 pub use repeat::{Repeat, unrolled};
 pub use row::{NemesisEvent, NemesisRow};
 pub use schedule::Schedule;
-pub use scheduler::{Action, Decision, FaultPeriod, FaultScheduler, RunProgress, StepId, Wait};
+pub use scheduler::{Action, Decision, FaultPeriod, FaultScheduler, OnStep, Prefix, RunProgress, StepId, Wait};
 pub use script::{Step, Trigger};
 pub use time_range::TimeRange;
 use watches::Watches;

@@ -8,12 +8,14 @@
 //! The order is fixed: faults that are due to end are ended before any begins, newest first; steps begin in order. Only
 //! one failpoint is armed at a time.
 
+mod branching;
 mod decision;
 mod overtime;
 mod triggers;
 
 use std::time::Duration;
 
+pub use branching::{OnStep, Prefix};
 pub use decision::{Action, Decision, RunProgress, StepId, Wait};
 use grudge_cluster::fault::{Fault, KillFault, PartitionFault, PartitionShape, PauseFault, PowerFault, Targets};
 
@@ -122,6 +124,7 @@ pub struct FaultScheduler {
     /// The time that a trigger may take beyond the usual limit, until one has used it up.
     spare_patience: Duration,
     schedule: Schedule,
+    on_step: Option<OnStep>,
 }
 
 impl FaultScheduler {
@@ -409,6 +412,8 @@ impl FaultScheduler {
             }
             return self.stop(of, now);
         }
+
+        self.offer_branch(step);
 
         let record = self.record(step, now, progress, here.as_ref().map(|node| node.name.as_str()));
         let entry = &mut self.entries[step];

@@ -152,6 +152,9 @@ pub struct TestSpec {
     /// The seed of all random choices, 0 to 2⁶³ − 1 (default: random).
     #[serde(default = "fresh_seed")]
     pub seed: u64,
+    /// The seed of the start of the cluster; `seed` if absent. Simulated programs start only once for tests that share it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_seed: Option<u64>,
     /// Duration of the main phase.
     #[serde(default = "defaults::time", serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
     pub time: SignedDuration,
@@ -204,6 +207,9 @@ pub struct Overrides {
     /// Number of processors of each node in a simulation of programs, 1 to 64 [default: 1 or 2, by the seed]
     #[arg(long, value_name = "N", help_heading = heading::SYSTEM)]
     pub processors: Option<u32>,
+    /// The seed of all random choices until the cluster is ready [default: that of the test]
+    #[arg(long, value_name = "N", help_heading = heading::SYSTEM)]
+    pub start_seed: Option<u64>,
     /// A fixed number of workers, for programs. Files and the command line set `workers`.
     #[arg(skip)]
     #[serde(skip)]
@@ -335,6 +341,7 @@ impl Overrides {
         let Overrides {
             nodes,
             processors,
+            start_seed,
             concurrency,
             workers,
             keys,
@@ -371,6 +378,7 @@ impl Overrides {
         spec.nodes = nodes.unwrap_or(spec.nodes);
         spec.concurrency = workers.map(|workers| workers.count(spec.nodes)).or(concurrency).unwrap_or(spec.concurrency);
         spec.processors = processors.or(spec.processors);
+        spec.start_seed = start_seed.or(spec.start_seed);
         spec.keys = keys.or(spec.keys);
         spec.rate = rate.map_or(spec.rate, Rate::limit);
         spec.time = time.unwrap_or(spec.time);
@@ -475,6 +483,7 @@ impl TestSpec {
             keys: None,
             rate: None,
             seed,
+            start_seed: None,
             time: defaults::time(),
             timeout: defaults::timeout(),
             ttl: defaults::ttl(),
@@ -526,8 +535,8 @@ impl TestSpec {
         }
 
         // The seed is written to `test.toml`, and the integers of TOML are signed.
-        if i64::try_from(self.seed).is_err() {
-            return invalid(format!("the seed must be at most {}, not {}", i64::MAX, self.seed));
+        if let Some(seed) = self.start_seed.into_iter().chain([self.seed]).find(|seed| i64::try_from(*seed).is_err()) {
+            return invalid(format!("the seed must be at most {}, not {seed}", i64::MAX));
         }
 
         // The negation refuses NaN, too.
@@ -618,6 +627,7 @@ impl TestSpec {
             keys,
             rate,
             seed,
+            start_seed,
             time,
             timeout,
             ttl,
@@ -673,6 +683,7 @@ impl TestSpec {
             line.value("require", require);
         }
         line.value("seed", seed);
+        line.values("start-seed", start_seed);
         line.flag("misuse", *misuse);
         line.flag("local-reads", *local_reads);
         line.flag("resume", *resume);

@@ -28,6 +28,9 @@ use jiff::Timestamp;
 /// The name of [`RunFolder::lanes`].
 pub const LANES: &str = "nodes.csv";
 
+/// The file of a run's test.
+pub const TEST: &str = "test.toml";
+
 /// The file with the results of a search, in its folder.
 pub const SEARCH_RESULTS: &str = "explore.json";
 
@@ -95,7 +98,7 @@ impl RunFolder {
     /// Returns the path of the resolved test (`test.toml`), which can be run again.
     #[must_use]
     pub fn test(&self) -> PathBuf {
-        self.path.join("test.toml")
+        self.path().join(TEST)
     }
 
     /// Returns the path of the history of operations and faults.

@@ -1,5 +1,6 @@
 //! The calls that describe files and file systems, and that set the times of files.
 
+use grudge_linux::attic;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::stat::fstat;
@@ -102,6 +103,7 @@ fn attributes(
 
 /// Replaces all in the kernel's description of a file that differs from run to run.
 fn steady(storage: &mut Storage, call: &Call, mut stat: libc::stat, inode: &Inode) -> libc::stat {
+    stat = attic::without_attic(stat);
     if let Some(disk) = storage.own_disk(call) {
         stat = disk.attributes(stat);
     }

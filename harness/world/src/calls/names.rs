@@ -5,6 +5,7 @@ use std::fs;
 use std::os::fd::OwnedFd;
 use std::path::{Component, Path, PathBuf};
 
+use grudge_linux::attic;
 use grudge_linux::disk::{DiskPath, FileCall};
 use nix::errno::Errno;
 use nix::fcntl::AtFlags;
@@ -225,7 +226,7 @@ pub(crate) fn remove(storage: &mut Storage, call: &mut Call, at: At, flags: i32)
     name.change(storage, call, FileCall::Unlink, |storage, call| {
         match &name.on_disk {
             Some((machine, path)) => storage.disk(*machine).remove(path, flags & libc::AT_REMOVEDIR != 0)?,
-            None => drop(call.execute()?),
+            None => drop(attic::removing(&stat, || call.execute())?),
         }
 
         note_removed(storage, call, &stat);
@@ -261,7 +262,11 @@ pub(crate) fn rename(storage: &mut Storage, call: &mut Call, from: At, to: At, f
             },
         ),
         (None, None) => {
-            call.execute()?;
+            match &replaced {
+                Some(replaced) => attic::removing(replaced, || call.execute()),
+                None => call.execute(),
+            }?;
+
             note_renamed(storage, call, &from, &to, replaced, flags);
             Ok(Outcome::DONE)
         }

@@ -32,6 +32,13 @@ impl Wires {
         Wires { seed, cut: Links::new(), conditions: BTreeMap::new(), used: BTreeMap::new() }
     }
 
+    pub(super) fn reseed(&mut self, seed: u64) {
+        self.seed = seed;
+        for (link, wire) in &mut self.used {
+            wire.rng = Stream::Link(*link).of(seed);
+        }
+    }
+
     pub(super) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut.contains(&(from, to))
     }

@@ -180,6 +180,10 @@ impl Network {
         self.agenda.next_time()
     }
 
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        self.wires.reseed(seed);
+    }
+
     /// Delivers the packets and fires the timers whose time has come.
     pub(crate) fn advance_to(&mut self, now: Duration) {
         self.now = now;

@@ -30,6 +30,11 @@ pub(crate) enum Death {
     Resumed(Tracee, i32),
 }
 
+pub(super) fn namespace_inode_of(pid: Pid) -> Result<u64, Halt> {
+    let namespace = fs::metadata(format!("/proc/{pid}/ns/pid")).map_err(Halt::at("find the namespace of a process"))?;
+    Ok(namespace.ino())
+}
+
 impl Process {
     /// Returns a process without threads and without namespaces.
     fn new(
@@ -39,14 +44,11 @@ impl Process {
         image: Rc<Image>,
         uptime: Duration,
     ) -> Result<Process, Halt> {
-        let namespace =
-            fs::metadata(format!("/proc/{pid}/ns/pid")).map_err(Halt::at("find the namespace of a process"))?;
-
         Ok(Process {
             pid,
             machine,
             namespaces: Vec::new(),
-            namespace_inode: namespace.ino(),
+            namespace_inode: namespace_inode_of(pid)?,
             threads: Vec::new(),
             descriptors: Rc::new(descriptors),
             image,

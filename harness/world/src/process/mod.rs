@@ -6,6 +6,7 @@ mod fault_action;
 mod lookup;
 mod monitor;
 mod signals;
+mod snapshots;
 mod thread;
 
 use std::collections::BTreeMap;

@@ -240,6 +240,10 @@ impl Thread {
         self.deferred_signal = signal;
     }
 
+    pub(crate) fn has_deferred_signal(&self) -> bool {
+        self.deferred_signal != 0
+    }
+
     pub(crate) fn take_deferred_signal(&mut self) -> i32 {
         std::mem::take(&mut self.deferred_signal)
     }

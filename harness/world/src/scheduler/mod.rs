@@ -8,6 +8,7 @@ mod watchers;
 
 use std::time::Duration;
 
+use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHashMap;
 
 use crate::machine::{MachineId, Machines};
@@ -77,6 +78,10 @@ impl Scheduler {
             lags: vec![Lag::default(); machines.count()],
             harness: machines.harness(),
         }
+    }
+
+    pub(crate) fn reseed(&mut self, rng: ChaCha8Rng) {
+        self.queue.reseed(rng);
     }
 
     /// Adds a thread, which is ready.

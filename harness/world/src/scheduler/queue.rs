@@ -45,6 +45,10 @@ impl RunQueue {
         }
     }
 
+    pub(super) fn reseed(&mut self, rng: ChaCha8Rng) {
+        self.rng = rng;
+    }
+
     pub(super) fn push(&mut self, thread: ThreadId, is_of_harness: bool) {
         if is_of_harness { self.first.push_back(thread) } else { self.others.push(thread) }
     }

@@ -1,6 +1,7 @@
 //! The numbers and times of files, as programs see them. The kernel's own differ from run to run.
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
@@ -157,6 +158,13 @@ impl Inodes {
             *older = std::mem::take(recent);
         }
         Rc::clone(recent.entry(inode).or_insert_with(|| older.remove(&inode).unwrap_or_default()))
+    }
+
+    pub(super) fn renumber_unnamed(&mut self, inodes: &HashMap<u64, u64>) {
+        for records in [&mut self.unnamed.recent, &mut self.unnamed.older] {
+            let renumbered = records.drain().map(|(old, record)| (*inodes.get(&old).unwrap_or(&old), record));
+            *records = renumbered.collect();
+        }
     }
 
     pub(super) fn of_number(&mut self, container: NamespaceId, device: u64, inode: u64) -> Rc<Inode> {

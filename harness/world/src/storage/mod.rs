@@ -4,6 +4,7 @@ mod changed_files;
 mod devices;
 mod inodes;
 
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -71,6 +72,12 @@ impl Storage {
             .map(|rng| Drive { rng, disk: None, numbered: 0, changed: ChangedFiles::default(), container: None })
             .collect();
         Ok(Storage { inodes, drives, activity: Activity::default(), next_look: Duration::ZERO })
+    }
+
+    pub(crate) fn reseed(&mut self, seed: u64) {
+        for (index, drive) in self.drives.iter_mut().enumerate() {
+            drive.rng = Stream::Disk(MachineId(index)).of(seed);
+        }
     }
 
     // ---- numbers and times
@@ -148,13 +155,26 @@ impl Storage {
 
     /// Notes that a process of a node begins a program. The first of a container finds the files as the last has left them.
     pub(crate) fn begin_program(&mut self, machine: MachineId, container: NamespaceId, process: Pid) {
-        let drive = &mut self.drives[machine.0];
-        if drive.container.replace(container) == Some(container) {
-            return;
+        if self.drives[machine.0].container.replace(container) != Some(container) {
+            self.find_changed_files(machine, container, process);
         }
+    }
 
+    /// Notes that a process of a node was restored from a snapshot. Some files of its overlays may have other numbers.
+    pub(crate) fn note_restore(&mut self, machine: MachineId, container: NamespaceId, process: Pid) {
+        if self.drives[machine.0].container == Some(container) {
+            self.find_changed_files(machine, container, process);
+        }
+    }
+
+    /// Gives pipes and sockets that were restored their records back. The map has their new inodes by their old ones.
+    pub(crate) fn renumber_unnamed(&mut self, inodes: &HashMap<u64, u64>) {
+        self.inodes.renumber_unnamed(inodes);
+    }
+
+    fn find_changed_files(&mut self, machine: MachineId, container: NamespaceId, process: Pid) {
         let root = PathBuf::from(format!("/proc/{process}/root"));
-        for (path, inode) in drive.changed.all() {
+        for (path, inode) in self.drives[machine.0].changed.all() {
             if let Ok(stat) = lstat(&root.join(path.strip_prefix("/").unwrap_or(path))) {
                 self.inodes.restore(container, &stat, inode);
             }

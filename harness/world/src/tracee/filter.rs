@@ -106,7 +106,7 @@ fn rule(fields: &[Field], action: u32) -> Vec<SockFilter> {
 }
 
 /// Returns the program of classic BPF.
-pub(super) fn program() -> Vec<SockFilter> {
+pub(crate) fn program() -> Vec<SockFilter> {
     // The calls of 32-bit code have other numbers, and fail.
     let not_implemented = libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32;
     let mut program = vec![load(ARCHITECTURE_FIELD), compare(ARCHITECTURE, 1, 0), answer(not_implemented)];

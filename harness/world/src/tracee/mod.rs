@@ -1,6 +1,6 @@
 //! The mechanisms by which a thread is stopped, looked at and changed (ptrace(2)). They know nothing of the world.
 
-mod filter;
+pub(crate) mod filter;
 mod mappings;
 mod memory;
 mod processor;

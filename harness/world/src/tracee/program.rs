@@ -97,7 +97,7 @@ impl Image {
         // The word before the vector is zero, and so an empty name.
         let file = injector.call(Sysno::memfd_create, [start - 8, 0, 0, 0, 0, 0])?;
         let copy = pidfd_getfd(pidfd, file as i32, PidfdGetfdFlags::empty()).map_err(Halt::at("copy a descriptor"))?;
-        let vdso = Vdso::create(&copy).map_err(Halt::at("share memory with a program"))?;
+        let vdso = Vdso::create(copy).map_err(Halt::at("share memory with a program"))?;
 
         let rights = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let pages = injector.call(Sysno::mmap, [0, vdso::LENGTH as u64, rights, libc::MAP_SHARED as u64, file, 0])?;

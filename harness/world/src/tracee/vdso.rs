@@ -171,24 +171,29 @@ fn version(index: u16, name: &str, name_offset: u32) -> Version {
 }
 
 /// The world's side of the two pages of one program. Its forks share them, since only one thread runs at a time.
-pub(crate) struct Vdso(NonNull<Times>);
+pub(crate) struct Vdso {
+    times: NonNull<Times>,
+    /// A snapshot finds the pages by this, and so gives a restored program the same ones.
+    _file: OwnedFd,
+}
 
 impl Vdso {
     /// Fills an empty file in memory, and maps it.
-    pub(super) fn create(file: &OwnedFd) -> nix::Result<Vdso> {
-        ftruncate(file, LENGTH as i64)?;
-        nix::sys::uio::pwrite(file, &shared_object(), OBJECT as i64)?;
+    pub(super) fn create(file: OwnedFd) -> nix::Result<Vdso> {
+        ftruncate(&file, LENGTH as i64)?;
+        nix::sys::uio::pwrite(&file, &shared_object(), OBJECT as i64)?;
 
         let length = NonZeroUsize::new(OBJECT).expect("it is a page");
         // SAFETY: this is a new mapping of a file that is long enough.
-        let pages =
-            unsafe { mmap(None, length, ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED, file, 0) }?;
-        Ok(Vdso(pages.cast()))
+        let pages = unsafe {
+            mmap(None, length, ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED, &file, 0)
+        }?;
+        Ok(Vdso { times: pages.cast(), _file: file })
     }
 
     fn times(&self) -> &Times {
         // SAFETY: the page is mapped until this is dropped, and is accessed only through atomics.
-        unsafe { self.0.as_ref() }
+        unsafe { self.times.as_ref() }
     }
 
     /// Sets the clocks for the thread that runs next. With `is_free`, reading them takes no time. `round` counts the
@@ -225,6 +230,6 @@ impl Vdso {
 impl Drop for Vdso {
     fn drop(&mut self) {
         // SAFETY: nothing refers to the page any more.
-        let _ = unsafe { munmap(self.0.cast(), OBJECT) };
+        let _ = unsafe { munmap(self.times.cast(), OBJECT) };
     }
 }

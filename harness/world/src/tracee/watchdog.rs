@@ -29,12 +29,20 @@ static TICKS: AtomicU64 = AtomicU64::new(0);
 
 /// Interrupts the waits of the calling thread at regular intervals, until it is dropped.
 pub(crate) struct Ticker {
-    timer: i32,
+    /// Absent while it is stopped.
+    timer: Option<i32>,
     seen: u64,
 }
 
 impl Ticker {
     pub(crate) fn start() -> Result<Ticker, Errno> {
+        let mut ticker = Ticker { timer: None, seen: 0 };
+        ticker.resume()?;
+        Ok(ticker)
+    }
+
+    /// Starts one that is stopped, also in a child process.
+    pub(crate) fn resume(&mut self) -> Result<(), Errno> {
         extern "C" fn count(_: i32) {
             TICKS.fetch_add(1, Ordering::Relaxed);
         }
@@ -54,7 +62,16 @@ impl Ticker {
             Errno::result(libc::syscall(libc::SYS_timer_create, libc::CLOCK_MONOTONIC, &event, &raw mut timer))?;
             Errno::result(libc::syscall(libc::SYS_timer_settime, timer, 0, &times, 0_usize))?;
         }
-        Ok(Ticker { timer, seen: 0 })
+
+        self.timer = Some(timer);
+        Ok(())
+    }
+
+    pub(crate) fn stop(&mut self) {
+        if let Some(timer) = self.timer.take() {
+            // SAFETY: the timer is this one's own.
+            unsafe { libc::syscall(libc::SYS_timer_delete, timer) };
+        }
     }
 
     /// Returns true if there was a tick since the last call.
@@ -66,8 +83,7 @@ impl Ticker {
 
 impl Drop for Ticker {
     fn drop(&mut self) {
-        // SAFETY: the timer is this one's own.
-        unsafe { libc::syscall(libc::SYS_timer_delete, self.timer) };
+        self.stop();
     }
 }
 

@@ -7,6 +7,7 @@ mod life;
 mod mappings;
 mod requests;
 mod running;
+mod snapshots;
 mod timers;
 mod trace;
 mod turn;
@@ -16,7 +17,7 @@ use std::process::{Command, ExitStatus};
 use std::rc::Rc;
 use std::time::Duration;
 
-use grudge_linux::simulation::Computation;
+use grudge_linux::simulation::{BranchPoint, Computation};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
@@ -69,6 +70,10 @@ struct Harness {
     /// Present once that process has ended.
     status: Option<ExitStatus>,
     subscriptions: Subscriptions,
+    /// The branch point that it has just reached, until the caller knows of that.
+    reached: Option<BranchPoint>,
+    /// Set if the world has gone on from a snapshot there, until it has asked for that.
+    has_branched: bool,
 }
 
 /// What the world uses of the machine on which it runs.
@@ -89,6 +94,8 @@ pub enum End {
     Stopped,
     /// A moment of real time has passed. The world can go on.
     Tick,
+    /// The harness has come to a point at which a snapshot can be taken. The world can go on.
+    Reached(BranchPoint),
 }
 
 /// A process on the machine of a node.
@@ -152,6 +159,9 @@ impl World {
             self.settle()?;
             if let Some(status) = self.harness.status {
                 return Ok(End::Exited(status));
+            }
+            if let Some(point) = self.harness.reached.take() {
+                return Ok(End::Reached(point));
             }
             if self.timeline.must_stop() {
                 return Ok(End::Stopped);

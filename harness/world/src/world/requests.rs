@@ -57,6 +57,13 @@ impl World {
                 self.finish();
                 return answer(self.recorder.handicaps());
             }
+            Request::Reach(point) => {
+                // No change of a stream may be left for later, since a snapshot would lose it.
+                self.streams.touch();
+                self.harness.reached = Some(point);
+            }
+            Request::HasBranched => return answer(std::mem::take(&mut self.harness.has_branched)),
+            Request::Reseed(seed) => self.reseed(seed),
 
             Request::Cut(links) => self.network.cut(links),
             Request::CutLinks => return answer(self.network.cut_links()),

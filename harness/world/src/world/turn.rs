@@ -44,7 +44,8 @@ impl World {
             turn.calls -= 1;
 
             let is_over = turn.calls == 0 || !self.can_go_on(id) || self.processes.machine_of(id) != machine;
-            if is_over || self.timeline.must_stop() || self.scheduler.gives_way(turn) {
+            let is_awaited = self.timeline.must_stop() || self.harness.reached.is_some();
+            if is_over || is_awaited || self.scheduler.gives_way(turn) {
                 break;
             }
         }

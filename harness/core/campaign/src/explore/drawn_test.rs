@@ -30,6 +30,8 @@ pub(super) struct DrawnTest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overtime: Option<SignedDuration>,
     seed: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    start_seed: Option<u64>,
     faults: Vec<FaultSelector>,
     script: Vec<Step>,
 }
@@ -37,7 +39,12 @@ pub(super) struct DrawnTest {
 impl DrawnTest {
     pub(super) fn of(spec: &TestSpec) -> DrawnTest {
         let overtime = spec.overtime.filter(|overtime| !overtime.is_zero());
-        DrawnTest { script: spec.script.clone(), overtime, ..DrawnTest::without_script(spec) }
+        DrawnTest {
+            script: spec.script.clone(),
+            overtime,
+            start_seed: spec.start_seed,
+            ..DrawnTest::without_script(spec)
+        }
     }
 
     pub(super) fn without_script(spec: &TestSpec) -> DrawnTest {
@@ -57,6 +64,7 @@ impl DrawnTest {
             time: spec.time,
             overtime: None,
             seed: spec.seed,
+            start_seed: None,
             faults: spec.faults.clone(),
             script: Vec::new(),
         }
@@ -83,6 +91,7 @@ impl DrawnTest {
             overtime,
             fade: base.fade.or(drawn.fade),
             seed: drawn.seed,
+            start_seed: drawn.start_seed.or(base.start_seed),
             faults: drawn.faults,
             script: drawn.script,
             ..base

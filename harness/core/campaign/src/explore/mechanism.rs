@@ -37,4 +37,6 @@ pub enum Mechanism {
     Regressions,
     /// Each feature, such as leases or watches, once under the plainest faults
     Workloads,
+    /// Runs of simulated programs that go on from a snapshot. Without them the same tests run from their beginning
+    Snapshots,
 }

@@ -105,6 +105,8 @@ pub struct Exploration<'a> {
     /// The time for shrinking and explaining; a part of the budget if absent.
     pub shrink: Option<Duration>,
     pub without: &'a [Mechanism],
+    /// Set to compare each run from a snapshot with one from its beginning.
+    pub audits_branches: bool,
     /// The only sources of its tests; all if there are none.
     pub sources: &'a [SourceName],
     /// The user's own drills.

@@ -13,6 +13,9 @@ use super::scheduler::{Bill, Scheduler, SourceTally, Turn};
 use super::sources::{self, Claim, Source, SourceName, SourceReports, TestId};
 use super::{Exploration, Mechanism};
 
+/// So many tests in a row have the same seed for their start. That also decides the processors and the first leader.
+const TESTS_PER_START: usize = 32;
+
 pub(super) struct Planner {
     pub(super) known: Knowledge,
     sources: Vec<Box<dyn Source>>,
@@ -39,6 +42,7 @@ impl Planner {
             let source = self.sources.iter_mut().find(|source| source.name() == turn.source)?;
 
             if let Some(spec) = source.next(id, &mut self.known, &mut self.rng) {
+                let spec = if turn.source == SourceName::Regressions { spec } else { self.with_shared_start(spec, id) };
                 self.turns.insert(id, turn);
                 return Some(spec);
             }
@@ -46,6 +50,18 @@ impl Planner {
             claims.retain(|(name, _)| *name != turn.source);
             self.scheduler.cancel(&turn);
         }
+    }
+
+    /// Lets a new test begin as its neighbours do, so that their cluster has to start only once.
+    fn with_shared_start(&self, spec: TestSpec, TestId(number): TestId) -> TestSpec {
+        let space = &self.known.space;
+        if !space.world.has_snapshots() {
+            return spec;
+        }
+
+        let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
+        rng.set_stream(1 + (number / TESTS_PER_START) as u64);
+        TestSpec { start_seed: spec.start_seed.or(Some(draw_seed(&mut rng))), ..spec }
     }
 
     /// Returns true if all tests of its sources have been run.

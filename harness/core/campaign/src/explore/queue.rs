@@ -6,10 +6,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use grudge_lab::Job;
+use grudge_lab::{Job, Snapshots};
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
 
+use super::Mechanism;
 use super::planner::Planner;
 use super::recording::Recording;
 use super::sources::TestId;
@@ -85,7 +86,10 @@ impl Queue {
         for label in self.drawn..self.drawn + count {
             let Some(spec) = planner.next(TestId(label)) else { return };
 
-            let job = Job { label, ..Recording::job(spec, planner.known.records_functions()) };
+            let mut job = Job { label, ..Recording::job(spec, planner.known.records_functions()) };
+            if planner.known.uses(Mechanism::Snapshots) {
+                job.study.snapshots = Snapshots::AtStart;
+            }
             self.waiting.push_back((job, Arc::clone(&basis)));
             self.drawn += 1;
         }

@@ -299,6 +299,7 @@ impl<'a> Campaign for Search<'a> {
     fn next(&mut self) -> Option<Job> {
         let (mut job, basis) = self.queue.pop(&mut self.planner)?;
         job.study.patience = Some(self.patience);
+        job.study.audits_branch = self.settings.audits_branches;
         self.basis = Some(basis);
 
         if self.settings.has_fallback {

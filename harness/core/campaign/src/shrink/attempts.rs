@@ -3,7 +3,7 @@
 use std::iter;
 use std::ops::ControlFlow;
 
-use grudge_lab::{Budget, Job, Lab, Trial};
+use grudge_lab::{Budget, Job, Lab, Snapshots, Study, Trial};
 use grudge_reports::explanation::Tries;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
@@ -130,12 +130,15 @@ impl<'a> Attempts<'a> {
 
         // The tests take turns, so that all get equally many tries if the time ends.
         let order = (0..turns).flat_map(|turn| (0..tests.len()).map(move |label| (turn, label)));
+        let has_snapshots = self.lab.world().has_snapshots();
+        let keeps_start = has_snapshots && !matches!(self.seeds, Seeds::Measuring { .. });
+
         let jobs = order.filter_map(|(turn, label)| {
             let seed = *seeds[label].get(turn)?;
             if !may_start(&tests[label]) {
                 return None;
             }
-            Some(Job { label, ..Job::from(TestSpec { seed, ..tests[label].clone() }) })
+            Some(Job { label, ..job_of(&tests[label], seed, keeps_start) })
         });
 
         let Attempts { goal, cutoff, tolerated, budget, .. } = *self;
@@ -162,6 +165,15 @@ impl<'a> Attempts<'a> {
         })?;
         Ok(outcomes)
     }
+}
+
+/// Returns the job of one try. If it keeps the start of its test, it can go on from the snapshot of another try.
+fn job_of(test: &TestSpec, seed: u64, keeps_start: bool) -> Job {
+    let start_seed = if keeps_start && seed != test.seed { Some(test.start().seed) } else { test.start_seed };
+    let snapshots = if keeps_start || start_seed.is_some() { Snapshots::AtStart } else { Snapshots::None };
+
+    let study = Study { snapshots, trusts_branch: true, ..Study::default() };
+    Job { study, ..Job::from(TestSpec { seed, start_seed, ..test.clone() }) }
 }
 
 impl Cutoff {

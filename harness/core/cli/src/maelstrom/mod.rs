@@ -288,6 +288,7 @@ fn run_search(
         jobs: *jobs,
         fresh: *fresh,
         without: without.clone(),
+        audit_branches: false,
         sources: sources.clone(),
         drills: drills.clone(),
         spec: SpecArgs::of(program.system()?, program.nemesis.clone(), program.seed, options),

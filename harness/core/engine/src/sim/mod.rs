@@ -92,6 +92,25 @@ pub struct Study {
     /// The real time after which a run of programs is given up if its own time has hardly passed.
     pub patience: Option<Duration>,
     pub branch: Option<Branch>,
+    /// The snapshots that a run of programs leaves for later ones. Unless there are none, it also uses those of others.
+    pub snapshots: Snapshots,
+    /// Set if a violation after a snapshot counts at once. It is confirmed from the beginning only if its run is kept.
+    pub trusts_branch: bool,
+    /// Set to repeat a run from a snapshot from its beginning in any case, and to warn if the two differ.
+    pub audits_branch: bool,
+}
+
+/// The points at which a run of programs takes snapshots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Snapshots {
+    #[default]
+    None,
+    /// When its cluster is ready.
+    AtStart,
+    /// Then, and before the fault of the step with this index.
+    AtStep(usize),
+    /// Then, and before the fault of each step.
+    AtEachStep,
 }
 
 /// A departure from the run that a test and its seed define. All faults end there, and no further one begins.

@@ -17,6 +17,7 @@
 //! change of leader. Triggers on log lines and connections act before the node makes another call. A trigger on a file
 //! holds its call while other threads run for 3 ms.
 
+pub(crate) mod branch;
 pub mod command;
 mod computations;
 mod environment;
@@ -25,6 +26,7 @@ pub mod order;
 mod progress;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
 pub mod supervisor;
+pub mod trunks;
 
 use std::fs::{self, File};
 use std::io::{Read, Seek};
@@ -52,6 +54,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use order::{Inspection, Order, Report};
+use trunks::Trunks;
 
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
@@ -119,31 +122,84 @@ pub fn watch(
 
 /// Simulates a test with the additions of a study, and ends early on request.
 ///
-/// A list of functions takes breakpoints, which a program may notice. So a run that fails in any way is made again
-/// without them, and has no list. If it has shown a violation, only Ctrl-C ends that second run early.
-pub fn study(stop: &Stop, spec: &TestSpec, study: Study, store: &Path) -> Result<FinishedRun, Failure> {
-    let run = |records_functions, traced, stop: &Stop| {
-        let change = |order| Order { records_functions, traced, patience: study.patience, ..order };
-        run_order(stop, spec, ExhibitFiles::with_test(spec), store, None, change)
+/// A list of functions takes breakpoints, which a program may notice, and a snapshot may be restored wrongly. So a run
+/// that fails is made again from its beginning and without breakpoints, and only that run counts. If the first has shown
+/// a violation, only Ctrl-C ends the second early.
+pub fn study(
+    stop: &Stop,
+    spec: &TestSpec,
+    study: Study,
+    store: &Path,
+    trunks: Option<&Trunks>,
+) -> Result<FinishedRun, Failure> {
+    let row = || ExhibitFiles::with_test(spec);
+    let plainly = |traced, stop: &Stop| {
+        run_order(stop, spec, row(), store, None, |order| Order { traced, patience: study.patience, ..order })
     };
 
-    let first = run(study.records_functions, None, stop);
-    if !study.records_functions || first.as_ref().is_ok_and(|run| !may_have_noticed_breakpoints(run)) {
+    let first = run_in_folder(spec, row(), store, |folder, system| {
+        match trunks.map(|trunks| trunks.run(stop, spec, system, study, folder)).transpose()?.flatten() {
+            Some(report) => Ok(report),
+            None => supervise(&Order::of(folder, spec, system).with(study), &environment::of(system), stop),
+        }
+    });
+
+    if let Some(branch) = first.as_ref().ok().filter(|run| study.audits_branch && is_branch(run)) {
+        audit(branch, study, stop)?;
+    }
+
+    let needs_confirmation =
+        |run: &FinishedRun| is_branch(run) && violation_of(&first).is_some() && !study.trusts_branch;
+    let stands = match &first {
+        Ok(run) => !may_have_noticed_breakpoints(run) && !needs_confirmation(run),
+        Err(_) => !study.records_functions,
+    };
+    if stands {
         return first;
     }
 
-    let (Ok(failed), Some(reason)) = (&first, violation_of(&first)) else { return run(false, None, stop) };
+    let (Ok(failed), Some(reason)) = (&first, violation_of(&first)) else { return plainly(None, stop) };
 
-    let second = run(false, Some(failed.results.telling_times()), &Stop::never());
+    let second = plainly(Some(failed.results.telling_times()), &Stop::never());
     if violation_of(&second).is_none() {
         let reason = grudge_reports::first_line(reason);
         let repetition = if interrupt::requested() { "was cut short" } else { "has not failed" };
-        tracing::warn!("a failure with breakpoints does not count, since its run without them {repetition}: {reason}");
+        tracing::warn!(
+            "a failure with breakpoints or from a snapshot does not count, since its plain run {repetition}: {reason}"
+        );
     }
     count_as_repetition(second?, failed)
 }
 
-/// Spares a run without breakpoints its repetition in [`conclude`], if it has the digest of the run with them.
+/// Compares a branch with the run of its test from the beginning.
+fn audit(branch: &FinishedRun, study: Study, stop: &Stop) -> Result<(), Failure> {
+    let spec = &branch.results.spec;
+    let again = Repetition::in_temporary_folder(&branch.folder, spec)?;
+    let report = again.run(|order| order.with(study))?;
+
+    match again.difference(&report) {
+        _ if stop.requested() || interrupt::requested() => {}
+        Some(difference) => tracing::warn!("a branch differs from its plain run: {difference}\n{}", spec.to_toml()?),
+        None => tracing::info!("a branch has the digest of its plain run, {}", report.record.digest),
+    }
+    Ok(())
+}
+
+/// Returns true if a run has been one of a trunk. Its folder then lacks the data of its nodes.
+pub fn is_branch(run: &FinishedRun) -> bool {
+    run.results.environment.world.as_ref().is_some_and(|world| world.is_branch)
+}
+
+/// Runs the test of a branch from its beginning, with a whole folder below `store`.
+pub fn run_without_snapshots(branch: &FinishedRun, store: &Path) -> Result<FinishedRun, Failure> {
+    let spec = &branch.results.spec;
+    let traced = matches!(branch.results.verdict, Verdict::Invalid { .. }).then(|| branch.results.telling_times());
+
+    let change = |order| Order { traced, ..order };
+    count_as_repetition(run_order(&Stop::never(), spec, ExhibitFiles::with_test(spec), store, None, change)?, branch)
+}
+
+/// Spares a plain run its repetition in [`conclude`], if it has the digest of the one with breakpoints or snapshots.
 fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<FinishedRun, Failure> {
     let digest_of = |run: &FinishedRun| run.results.environment.world.as_ref().map(|world| world.digest.clone());
 
@@ -179,18 +235,29 @@ fn run_order(
     on_time: Option<OnTime<'_>>,
     change: impl FnOnce(Order) -> Order,
 ) -> Result<FinishedRun, Failure> {
+    run_in_folder(spec, row, store, |folder, system| {
+        let order = change(Order::of(folder, spec, system));
+        let run = || supervise(&order, &environment::of(system), stop);
+
+        match on_time {
+            Some(on_time) => progress::watch(&folder.history(), on_time, run),
+            None => run(),
+        }
+    })
+}
+
+/// Creates the folder of a run, lets `run` fill it, and completes its results.
+fn run_in_folder(
+    spec: &TestSpec,
+    row: Option<ExhibitFiles>,
+    store: &Path,
+    run: impl FnOnce(&RunFolder, &System) -> Result<Report, Failure>,
+) -> Result<FinishedRun, Failure> {
     let system = prepare(spec)?;
     let started = Timestamp::now();
     let folder = folder::create(store, BackendKind::Programs, spec, started)?;
 
-    let order = change(Order::of(&folder, spec, &system));
-    let report = match on_time {
-        Some(on_time) => {
-            progress::watch(&folder.history(), on_time, || supervise(&order, &environment::of(&system), stop))?
-        }
-        None => supervise(&order, &environment::of(&system), stop)?,
-    };
-
+    let report = run(&folder, &system)?;
     let mut results = results_of(spec, &folder, started, report)?;
     results.museum = row.map(|row| RowResult::of(row, &results, &folder, &system.log_mask()));
 
@@ -401,17 +468,26 @@ fn run_supervisor(order: &Order, variables: &Variables, stop: &Stop) -> Result<R
     fs::create_dir_all(&world).with_context(advice)?;
     let mut errors = tempfile::tempfile_in(&world).with_context(advice)?;
 
+    let mut command = supervisor_command(order, variables)?;
+    if order.inspection.is_none() {
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors.try_clone().with_context(advice)?);
+    }
+
+    let status = wait(command, stop).context("cannot run `grudge world`")?;
+    let stderr = read_errors(&mut errors).with_context(advice)?.into_bytes();
+    check_exit(&Output { status, stdout: Vec::new(), stderr }, &order.folder)?;
+    Ok(take_report(&order.folder)?)
+}
+
+/// Returns the command of a supervisor, which ends with the thread that starts it.
+fn supervisor_command(order: &Order, variables: &Variables) -> anyhow::Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("cannot find grudge's own program file")?);
     command.arg("world").arg(serde_json::to_string(order).context("the run's path is not UTF-8")?);
     command.env_clear().envs(variables.clone());
 
     // A debugger needs the terminal. Otherwise Ctrl-C shall reach the supervisor only once, from here.
     if order.inspection.is_none() {
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(errors.try_clone().with_context(advice)?)
-            .process_group(0);
+        command.process_group(0);
     }
 
     let prepare = || {
@@ -426,16 +502,30 @@ fn run_supervisor(order: &Order, variables: &Variables, stop: &Stop) -> Result<R
 
     // SAFETY: between fork and exec only plain system calls are made.
     unsafe { command.pre_exec(prepare) };
-    let status = wait(command, stop).context("cannot run `grudge world`")?;
+    Ok(command)
+}
 
-    let mut stderr = Vec::new();
-    errors.rewind().and_then(|()| errors.read_to_end(&mut stderr)).with_context(advice)?;
-    let stderr = String::from_utf8_lossy(&stderr).replace(FOLDER_INSIDE, &store::relative(&order.folder)).into_bytes();
-    subprocess::check_exit("sim", &Output { status, stdout: Vec::new(), stderr })?;
+/// Returns all that a supervisor has written to standard error.
+fn read_errors(errors: &mut File) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    errors.rewind()?;
+    errors.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
 
-    let report = fs::read(world.join(REPORT)).context("`grudge world` has left no report")?;
-    fs::remove_file(world.join(REPORT)).with_context(advice)?;
-    Ok(serde_json::from_slice(&report).context("cannot read the report of `grudge world`")?)
+/// Fails with the message of a supervisor that has written no report. Its paths are those of this folder then.
+fn check_exit(output: &Output, folder: &Path) -> Result<(), Failure> {
+    let message = String::from_utf8_lossy(&output.stderr).replace(FOLDER_INSIDE, &store::relative(folder));
+    subprocess::check_exit("sim", &Output { stderr: message.into_bytes(), ..output.clone() })
+}
+
+/// Reads the report of a supervisor in a run's folder, and removes it.
+fn take_report(folder: &Path) -> anyhow::Result<Report> {
+    let file = folder.join(WORLD).join(REPORT);
+    let report = fs::read(&file).context("`grudge world` has left no report")?;
+
+    fs::remove_file(&file).with_context(|| format!("cannot remove {}", file.display()))?;
+    serde_json::from_slice(&report).context("cannot read the report of `grudge world`")
 }
 
 /// Runs a command, and passes Ctrl-C or a request to stop on to it.

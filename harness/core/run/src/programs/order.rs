@@ -11,7 +11,9 @@ use grudge_testbed::store::{RunFolder, WORLD};
 use grudge_testbed::system::System;
 use serde::{Deserialize, Serialize};
 
+use super::trunks::protocol::Growth;
 use super::{DIGESTS, computations};
+use crate::sim::Study;
 
 /// The argument of `grudge world`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,6 +44,8 @@ pub struct Order {
     /// Present if the run is one of many, and not worth waiting for: it is given up when it is interrupted, or when its
     /// time has hardly passed in so much real time.
     pub patience: Option<Duration>,
+    /// Present if the run is the first of a [trunk](super::trunks), in whose folder its own lies.
+    pub growth: Option<Growth>,
 }
 
 /// A look at a node in the middle of a run, which ends there.
@@ -91,8 +95,13 @@ impl Order {
             processors: spec.processors,
             can_run_bare: system.can_run_bare(),
             not_before: newest_certificate(system).unwrap_or_default(),
-            ..Order::new(folder.path(), spec.seed, spec.nodes)
+            ..Order::new(folder.path(), spec.start().seed, spec.nodes)
         }
+    }
+
+    /// Adds what a study asks for.
+    pub(super) fn with(self, study: Study) -> Order {
+        Order { records_functions: study.records_functions, patience: study.patience, ..self }
     }
 
     /// Makes it the order for a repetition of the run in a folder.
@@ -117,6 +126,7 @@ impl Order {
             inspection: None,
             records_functions: false,
             patience: None,
+            growth: None,
         }
     }
 }

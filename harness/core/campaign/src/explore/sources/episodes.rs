@@ -124,7 +124,8 @@ pub(super) fn filled(
     }
 
     let time = SignedDuration::try_from(length).unwrap_or(spec.time);
-    TestSpec { script, time, seed: draw_seed(rng), record_files: records_files(known), ..spec }
+    let start_seed = known.space.base().start_seed;
+    TestSpec { script, time, seed: draw_seed(rng), start_seed, record_files: records_files(known), ..spec }
 }
 
 /// Returns true if tests should show the calls of their nodes on files. On real processes, that costs time and needs FUSE.

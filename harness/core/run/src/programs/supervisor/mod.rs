@@ -4,6 +4,7 @@
 
 mod inspection;
 mod run_directory;
+mod snapshots;
 mod sys_directory;
 
 use std::fmt::Write as _;
@@ -23,6 +24,7 @@ use grudge_testbed::store::functions::{self, FunctionRow};
 use grudge_world::{End, FunctionRecord, Halt, Record, Settings, Trace, World, name_limitations};
 use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::stat::{Mode, umask};
+use snapshots::Snapshots;
 
 use super::order::{Order, Report};
 use super::{DIGESTS, FOLDER_INSIDE, INPUTS, REPORT};
@@ -47,6 +49,10 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
     entered.map_err(anyhow::Error::from)?;
     interrupt::install_handlers().context("cannot install signal handlers")?;
     umask(Mode::from_bits_truncate(0o022));
+
+    // The folder may lie in one that is about to be hidden.
+    let trunk = order.growth.as_ref().and(order.folder.parent()).map(File::open).transpose();
+    let trunk = trunk.context("cannot open the folder of a trunk")?;
 
     let folder = if sandbox::is_bare() { order.folder.as_path() } else { Path::new(FOLDER_INSIDE) };
     if !sandbox::is_bare() {
@@ -89,8 +95,12 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
     guest.args(["guest", "--quiet"]).arg(folder).args(sandbox::is_bare().then_some("--bare"));
     guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
 
+    let test = folder.join(store::TEST);
+    let snapshots = trunk.zip(order.growth.clone()).map(|(trunk, growth)| Snapshots::new(trunk, &test, growth));
+    let snapshots = snapshots.transpose()?;
+
     let mut world = World::start(settings, &mut guest).map_err(anyhow::Error::from)?;
-    let end = run_to_end(&mut world, order.patience);
+    let end = run_to_end(&mut world, order.patience, snapshots);
     let divergence_so_far = world.divergence().map(ToString::to_string);
     let record = world.record().map_err(anyhow::Error::from)?;
 
@@ -143,7 +153,11 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
 }
 
 /// Returns none for a run that is given up.
-fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<Option<End>, Halt> {
+fn run_to_end(
+    world: &mut World,
+    patience: Option<Duration>,
+    mut snapshots: Option<Snapshots>,
+) -> Result<Option<End>, Halt> {
     let mut is_interrupted = false;
     let mut milestone = Duration::ZERO;
     let mut last_progress = Instant::now();
@@ -163,6 +177,12 @@ fn run_to_end(world: &mut World, patience: Option<Duration>) -> Result<Option<En
                 world.interrupt_harness()?;
             }
             End::Tick => {}
+            End::Reached(point) => {
+                if let Some(snapshots) = &mut snapshots {
+                    snapshots.reach(world, point);
+                    last_progress = Instant::now();
+                }
+            }
             end => return Ok(Some(end)),
         }
     }
@@ -249,7 +269,7 @@ pub fn examine() -> CapabilityState {
     let tried = || {
         let mut program = Command::new(std::env::current_exe().unwrap_or_default());
         program.arg("--version").stdout(Stdio::null());
-        run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?, None)
+        run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?, None, None)
     };
 
     let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };

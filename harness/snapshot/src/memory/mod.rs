@@ -1,0 +1,251 @@
+//! The memory of a process: its mappings, and the pages that it has written.
+
+pub(crate) mod pages;
+mod regions;
+pub(crate) mod system_v;
+
+use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
+
+use anyhow::{Context, Result, ensure};
+use nix::libc;
+use nix::unistd::Pid;
+use pages::{Pages, Reader, is_zero};
+use regions::{END_OF_MEMORY, Region};
+use rustix::fs::OFlags;
+use syscalls::Sysno;
+
+use crate::allowance::Allowance;
+use crate::batch::{Batch, WORKSPACE};
+use crate::container::{Container, ContainerId};
+use crate::files::nameless::{NamelessFiles, NamelessId};
+use crate::loan::{FIRST_DESCRIPTOR, Lender};
+use crate::tracee::Tracee;
+
+/// Looking for the pages of a larger mapping would take too long. Sanitizers reserve terabytes.
+const MAX_MAPPING_BYTES: u64 = 256 << 30;
+
+/// The flags of proc_pid_smaps(5) that madvise(2) sets.
+const ADVICE: [(&str, i32); 5] = [
+    ("dc", libc::MADV_DONTFORK),
+    ("wf", libc::MADV_WIPEONFORK),
+    ("dd", libc::MADV_DONTDUMP),
+    ("hg", libc::MADV_HUGEPAGE),
+    ("nh", libc::MADV_NOHUGEPAGE),
+];
+
+/// Those that mmap(2) sets.
+const MAP_FLAGS: [(&str, i32); 2] = [("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)];
+
+pub(crate) struct Memory {
+    mappings: Vec<Mapping>,
+    pages: Pages,
+}
+
+struct Mapping {
+    region: Region,
+    backing: Backing,
+}
+
+/// The source of the pages of a mapping that are not saved.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Backing {
+    Zeros,
+    /// The file at the path of its region.
+    File,
+    Nameless(NamelessId),
+    SystemV,
+}
+
+/// Reads the memory of one process.
+struct Saver<'a> {
+    reader: Reader,
+    container: &'a Container,
+    nameless: &'a mut NamelessFiles,
+    allowance: &'a Allowance,
+    pages: Pages,
+}
+
+impl Saver<'_> {
+    /// Finds what backs a region, and saves what that does not have.
+    fn add(&mut self, mut region: Region) -> Result<Mapping> {
+        let is_beside = region.addresses.end <= WORKSPACE.start || region.addresses.start >= WORKSPACE.end;
+        ensure!(is_beside, "it has memory at {:#x}, which a snapshot needs", WORKSPACE.start);
+
+        let Some(backing) = self.backing_of(&region)? else {
+            // Java removes the libraries that it has unpacked, once they are loaded.
+            self.save(region.addresses.clone(), Backing::Zeros)?;
+            region.has_own_pages = true;
+            return Ok(Mapping { region, backing: Backing::Zeros });
+        };
+
+        region.has_own_pages &= !region.is_shared;
+        if region.has_own_pages {
+            ensure!(region.length() <= MAX_MAPPING_BYTES, "it uses a mapping of {} GiB", region.length() >> 30);
+            for part in self.reader.own_parts(region.addresses.clone())? {
+                self.save(part, backing)?;
+            }
+        }
+        Ok(Mapping { region, backing })
+    }
+
+    /// Returns none for a private mapping of a file that is gone.
+    fn backing_of(&mut self, region: &Region) -> Result<Option<Backing>> {
+        let name = region.path.as_os_str().as_bytes();
+
+        // The kernel's own vDSO is hidden from the programs of a world, and so becomes memory that nobody uses.
+        if !name.starts_with(b"/") {
+            ensure!(region.file.inode == 0, "it has mapped {}", region.path.display());
+            return Ok(Some(Backing::Zeros));
+        }
+        if name.starts_with(b"/SYSV") {
+            let is_whole = region.offset == 0 && self.container.id() != ContainerId::OF_TRACER;
+            ensure!(is_whole, "it has a part of a segment of System V, or one of the machine");
+            return Ok(Some(Backing::SystemV));
+        }
+        if self.container.open(&region.path, OFlags::PATH).is_ok() {
+            return Ok(Some(Backing::File));
+        }
+
+        match self.nameless.opened(region.file) {
+            None if region.is_shared => Ok(Some(Backing::Nameless(self.copy_shared(region)?))),
+            opened => Ok(opened.map(Backing::Nameless)),
+        }
+    }
+
+    fn save(&mut self, addresses: Range<u64>, backing: Backing) -> Result<()> {
+        self.reader.read(addresses, |address, page| {
+            if backing != Backing::Zeros || !is_zero(page) {
+                self.allowance.take(page.len())?;
+                self.pages.add(address, page);
+            }
+            Ok(())
+        })
+    }
+
+    /// Copies shared memory of which nobody has a descriptor into a file that stands for it.
+    fn copy_shared(&mut self, region: &Region) -> Result<NamelessId> {
+        self.nameless.substitute(region.file, region.offset..region.offset + region.length(), |file| {
+            self.reader.read(region.addresses.clone(), |address, page| {
+                if !is_zero(page) {
+                    self.allowance.take(page.len())?;
+                    file.write_all_at(page, region.offset + (address - region.addresses.start))?;
+                }
+                Ok(())
+            })
+        })
+    }
+}
+
+impl Memory {
+    pub(crate) fn read(
+        pid: Pid,
+        container: &Container,
+        nameless: &mut NamelessFiles,
+        allowance: &Allowance,
+    ) -> Result<Memory> {
+        let mut saver = Saver { reader: Reader::of(pid)?, container, nameless, allowance, pages: Pages::default() };
+        let mappings = Region::all_of(pid)?.into_iter().map(|region| saver.add(region)).collect::<Result<_>>()?;
+        Ok(Memory { mappings, pages: saver.pages })
+    }
+
+    /// Returns an address of private code.
+    pub(crate) fn some_code(&self) -> Result<u64> {
+        let mut regions = self.mappings.iter().map(|mapping| &mapping.region);
+        let code = regions.find(|region| region.rights & libc::PROT_EXEC != 0 && !region.is_shared);
+        Ok(code.context("it has no code of its own")?.addresses.start)
+    }
+
+    /// Takes all memory from a process, but for its workspace.
+    pub(crate) fn clear(batch: &mut Batch) {
+        batch.call(Sysno::munmap, &[0, WORKSPACE.start]);
+        batch.call(Sysno::munmap, &[WORKSPACE.end, END_OF_MEMORY - WORKSPACE.end]);
+    }
+
+    /// Gives it to a process whose memory was cleared, and that has its keys of pkeys(7).
+    pub(crate) fn restore(&self, tracee: Tracee, lender: Lender, nameless: &NamelessFiles) -> Result<()> {
+        let mut batch = Batch::default();
+        for same_file in self.mappings.chunk_by(Mapping::has_file_of) {
+            let map_all = |batch: &mut Batch| same_file.iter().for_each(|mapping| mapping.map(batch));
+            let Mapping { region, backing } = &same_file[0];
+
+            match backing {
+                Backing::Zeros | Backing::SystemV => map_all(&mut batch),
+                Backing::Nameless(id) => lender.lend(&mut batch, nameless.handle(*id), map_all),
+                Backing::File => {
+                    let access = if region.may_write_file() { libc::O_RDWR } else { libc::O_RDONLY };
+                    let path = batch.path(&region.path);
+                    batch.call(Sysno::open, &[path, access as u64]);
+                    map_all(&mut batch);
+                    batch.call(Sysno::close, &[FIRST_DESCRIPTOR]);
+                }
+            }
+        }
+        batch.run(tracee)?;
+
+        self.pages.write_to(tracee.0)?;
+
+        let mut batch = Batch::default();
+        self.mappings.iter().for_each(|mapping| mapping.complete(&mut batch));
+        batch.run(tracee).map(drop)
+    }
+}
+
+impl Region {
+    fn may_write_file(&self) -> bool {
+        self.is_shared && self.has_flag("mw")
+    }
+}
+
+impl Mapping {
+    /// Returns true if one descriptor serves for both.
+    fn has_file_of(&self, other: &Mapping) -> bool {
+        self.backing == other.backing
+            && self.region.path == other.region.path
+            && self.region.may_write_file() == other.region.may_write_file()
+    }
+
+    /// Returns its rights until its pages are written.
+    fn first_rights(&self) -> i32 {
+        if self.region.has_own_pages { libc::PROT_READ | libc::PROT_WRITE } else { self.region.rights }
+    }
+
+    /// Maps it. Its file is open.
+    fn map(&self, batch: &mut Batch) {
+        let region = &self.region;
+        let start = region.addresses.start;
+
+        let mut flags = libc::MAP_FIXED | if region.is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE };
+        flags |= MAP_FLAGS.iter().filter(|(name, _)| region.has_flag(name)).map(|(_, flag)| flag).sum::<i32>();
+        let mut map = |flags: i32, offset| {
+            let rights = self.first_rights() as u64;
+            batch.call(Sysno::mmap, &[start, region.length(), rights, flags as u64, FIRST_DESCRIPTOR, offset])
+        };
+
+        match self.backing {
+            Backing::Zeros => map(flags | libc::MAP_ANONYMOUS, 0),
+            Backing::File | Backing::Nameless(_) => map(flags, region.offset),
+            Backing::SystemV => {
+                let access = if region.may_write_file() { 0 } else { libc::SHM_RDONLY };
+                batch.call(Sysno::shmat, &[region.file.inode, start, access as u64])
+            }
+        };
+    }
+
+    /// Gives it its rights and its advice. With huge pages any sooner, each saved page might take 2 MiB.
+    fn complete(&self, batch: &mut Batch) {
+        let region = &self.region;
+        let start = region.addresses.start;
+
+        if region.key != 0 && region.rights != libc::PROT_EXEC {
+            batch.call(Sysno::pkey_mprotect, &[start, region.length(), region.rights as u64, region.key]);
+        } else if region.rights != self.first_rights() {
+            batch.call(Sysno::mprotect, &[start, region.length(), region.rights as u64]);
+        }
+
+        for (_, advice) in ADVICE.iter().filter(|(name, _)| region.has_flag(name)) {
+            batch.call(Sysno::madvise, &[start, region.length(), *advice as u64]);
+        }
+    }
+}

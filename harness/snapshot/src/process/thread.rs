@@ -1,0 +1,191 @@
+//! One thread: its registers, its signals, and the stop at which it stands.
+
+use anyhow::{Context, Result, bail, ensure};
+use nix::libc;
+use nix::sys::wait::WaitStatus;
+use nix::unistd::Pid;
+use procfs::process::Task;
+use syscalls::Sysno;
+
+use super::credentials::Credentials;
+use crate::batch::{Batch, END_MARK, WORKSPACE};
+use crate::tracee::{CALL_LENGTH, NO_CALL, Queue, Registers, SignalInfo, Tracee, result_of, with_arguments};
+
+// The commands of arch_prctl(2) for the instruction `cpuid`, which a world lets fault.
+const ARCH_GET_CPUID: u64 = 0x1011;
+const ARCH_SET_CPUID: u64 = 0x1012;
+
+pub(crate) struct Thread {
+    pub tracee: Tracee,
+    /// Its id in each PID namespace, from that of the tracer to its own.
+    pub ids: Vec<i32>,
+    credentials: Credentials,
+    stop: Stop,
+    registers: Registers,
+    extended_registers: Vec<u8>,
+    signal_mask: u64,
+    pending_signals: Vec<SignalInfo>,
+    settings: Settings,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stop {
+    /// The filter has stopped it before a call, which the tracer may still change or answer.
+    BeforeCall,
+    /// It has made a thread or a process, and has yet to get the result.
+    InClone,
+    /// It goes on with its registers as they are.
+    Elsewhere,
+}
+
+/// What only the thread itself can tell.
+#[derive(Default)]
+struct Settings {
+    /// A `stack_t` of sigaltstack(2).
+    signal_stack: [u64; 3],
+    clear_on_exit: u64,
+    /// The address and the length of its list of robust futexes.
+    robust_list: [u64; 2],
+    name: [u64; 2],
+    traps_cpuid: bool,
+}
+
+impl Thread {
+    /// Reads what the tracer can see of it.
+    pub(super) fn examine(task: &Task) -> Result<Thread> {
+        let tracee = Tracee(Pid::from_raw(task.tid));
+        let status = task.status()?;
+        let registers = tracee.registers()?;
+
+        let stop = match tracee.event()? {
+            libc::PTRACE_EVENT_SECCOMP if registers.orig_rax != NO_CALL => Stop::BeforeCall,
+            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK => Stop::InClone,
+            libc::PTRACE_EVENT_SECCOMP | 0 => Stop::Elsewhere,
+            _ => bail!("it is about to start a program"),
+        };
+
+        Ok(Thread {
+            tracee,
+            ids: status.nspid.clone().context("this kernel has no PID namespaces")?,
+            credentials: Credentials::of(&status),
+            stop,
+            registers,
+            extended_registers: tracee.extended_registers()?,
+            signal_mask: tracee.signal_mask()?,
+            pending_signals: pending_signals(tracee, Queue::OfThread)?,
+            settings: Settings::default(),
+        })
+    }
+
+    /// Returns its id as it knows it.
+    pub(super) fn own_id(&self) -> u64 {
+        self.ids.last().map_or(0, |id| *id as u64)
+    }
+
+    /// Lets it finish a call that cannot be made again.
+    pub(super) fn leave_clone(&mut self) -> Result<()> {
+        if self.stop == Stop::InClone {
+            self.tracee.run_to_edge()?;
+            self.registers = self.tracee.registers()?;
+            self.stop = Stop::Elsewhere;
+        }
+        Ok(())
+    }
+
+    /// Asks it for the rest. Its process has a workspace.
+    pub(super) fn question(&mut self) -> Result<()> {
+        let mut batch = Batch::default();
+        let signal_stack = batch.room(3);
+        let clear_on_exit = batch.room(1);
+        let robust_list = batch.room(2);
+        let name = batch.room(2);
+
+        batch.call(Sysno::sigaltstack, &[0, signal_stack]);
+        batch.control(libc::PR_GET_TID_ADDRESS, &[clear_on_exit]);
+        batch.call(Sysno::get_robust_list, &[0, robust_list, robust_list + 8]);
+        batch.control(libc::PR_GET_NAME, &[name]);
+        let has_cpuid = batch.attempt(Sysno::arch_prctl, &[ARCH_GET_CPUID]);
+
+        let answers = batch.run(self.tracee)?;
+        self.settings = Settings {
+            signal_stack: answers.words(signal_stack),
+            clear_on_exit: answers.words::<1>(clear_on_exit)[0],
+            robust_list: answers.words(robust_list),
+            name: answers.words(name),
+            traps_cpuid: answers.result(has_cpuid) == Some(0),
+        };
+        Ok(())
+    }
+
+    /// Adds the calls by which a new thread becomes this one, but for its registers. `process` is the id of that.
+    pub(super) fn restore_settings(&self, batch: &mut Batch, process: u64, of_tracer: &Credentials) {
+        let Settings { signal_stack: [start, flags, length], clear_on_exit, robust_list, name, traps_cpuid } =
+            self.settings;
+
+        // The kernel works out by itself whether the thread is on that stack.
+        let signal_stack = batch.words(&[start, flags & !(libc::SS_ONSTACK as u64), length]);
+        let name = batch.words(&name);
+
+        batch.call(Sysno::sigaltstack, &[signal_stack]);
+        batch.call(Sysno::set_tid_address, &[clear_on_exit]);
+        batch.call(Sysno::set_robust_list, &robust_list);
+        batch.control(libc::PR_SET_NAME, &[name]);
+        if traps_cpuid {
+            batch.call(Sysno::arch_prctl, &[ARCH_SET_CPUID, 0]);
+        }
+
+        for info in &self.pending_signals {
+            let address = batch.bytes(info);
+            batch.call(Sysno::rt_tgsigqueueinfo, &[process, self.own_id(), number_of(info) as u64, address]);
+        }
+        self.credentials.restore(batch, of_tracer);
+    }
+
+    /// Gives it its registers at its stop. It stands at the end of a batch, where the filter has stopped it.
+    pub(super) fn restore_stop(&self) -> Result<()> {
+        if self.stop != Stop::BeforeCall {
+            self.tracee.run_to_edge()?;
+        }
+        self.restore_registers()
+    }
+
+    /// Does the same for the last thread of its process, which removes the workspace first.
+    pub(super) fn restore_stop_without_workspace(&self) -> Result<()> {
+        let tracee = self.tracee;
+        let arguments = [WORKSPACE.start, WORKSPACE.end - WORKSPACE.start, 0, 0, 0, 0];
+        let removal =
+            Registers { orig_rax: Sysno::munmap.id() as u64, ..with_arguments(tracee.registers()?, arguments) };
+
+        tracee.set_registers(removal)?;
+        tracee.run_to_edge()?;
+        result_of(tracee.registers()?.rax)?;
+
+        // It gets back to the filter by the instruction of its own call.
+        if self.stop == Stop::BeforeCall {
+            let rip = self.registers.rip - CALL_LENGTH;
+            tracee.set_registers(Registers { rip, rax: END_MARK.id() as u64, orig_rax: NO_CALL, ..self.registers })?;
+
+            let stop = tracee.run()?;
+            ensure!(matches!(stop, WaitStatus::PtraceEvent(..)), "{tracee} has not come to its call: {stop:?}");
+        }
+        self.restore_registers()
+    }
+
+    fn restore_registers(&self) -> Result<()> {
+        self.tracee.set_registers(self.registers)?;
+        self.tracee.set_extended_registers(&self.extended_registers)?;
+        self.tracee.set_signal_mask(self.signal_mask)
+    }
+}
+
+/// Returns the number of a signal.
+pub(super) fn number_of(info: &SignalInfo) -> i32 {
+    i32::from_ne_bytes(*info.first_chunk().expect("it begins with that"))
+}
+
+/// Returns the signals of a queue, unless one of them could not be held back during a restore.
+pub(super) fn pending_signals(tracee: Tracee, queue: Queue) -> Result<Vec<SignalInfo>> {
+    let pending = tracee.pending_signals(queue)?;
+    ensure!(pending.iter().all(|info| number_of(info) != libc::SIGSTOP), "it is about to be stopped");
+    Ok(pending)
+}
