@@ -132,12 +132,17 @@ impl Process {
     pub(crate) fn fill(&self, supplies: &Supplies<'_>) -> Result<()> {
         let leader = self.leader();
         let own_id = leader.own_id();
-        self.memory.restore(leader.tracee, supplies.lender, supplies.nameless)?;
 
+        // The kernel replaces the program of a process only while that has no mapping of the old one.
         let mut batch = Batch::default();
         let working_folder = batch.path(&self.working_folder);
         batch.call(Sysno::chdir, &[working_folder]);
         self.layout.restore(&mut batch, &self.settings);
+        batch.run(leader.tracee)?;
+
+        self.memory.restore(leader.tracee, supplies.lender, supplies.nameless)?;
+
+        let mut batch = Batch::default();
         self.descriptors.restore(&mut batch, supplies.lender, supplies.descriptions);
 
         // The filter comes last, since it makes most calls stop.

@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
+use grudge_linux::attic;
 use grudge_linux::sandbox::{self, Network};
 use grudge_reports::{EarlyEnd, Environment, WorldRecord};
 use grudge_testbed::cluster::doctor::CapabilityState;
@@ -116,7 +117,7 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
     drop(world);
 
     let errors = fs::read_to_string(files.join(GUEST_ERRORS)).unwrap_or_default();
-    fs::remove_file(files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
+    attic::remove_file(&files.join(GUEST_ERRORS)).context("cannot remove a file of the run")?;
     let halt = match &end {
         Ok(Some(End::Exited(status))) if !status.success() => {
             return Err(failure_of_guest(status.code(), &errors, &record));
