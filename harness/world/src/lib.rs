@@ -54,7 +54,7 @@
 //! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
 //!   that the thread has raised while blocking it.
 //! - The links in `/proc/self/ns` and the files in `/proc/self/maps` have the kernel's own numbers, which differ from
-//!   run to run, and from those of `stat`.
+//!   run to run, and from those of `stat`. That file joins all neighbours without a name that have the same rights.
 //! - A `splice` from a pipe at its end waits for room in the socket before it returns 0.
 //! - A process that waits to open a named pipe does not follow that to a new name, and a named pipe that all have closed may
 //!   keep its bytes.

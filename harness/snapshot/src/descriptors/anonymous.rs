@@ -1,10 +1,11 @@
 //! The objects of the kernel that have no inode of their own.
 //!
-//! A world keeps the state of an eventfd, a timerfd, a signalfd and of its programs' epolls itself. The kernel's objects
+//! A world keeps the state of an eventfd, a timerfd and its programs' epolls itself. The kernel's objects
 //! only stand in for them, and so need nothing but their type.
 
 use std::os::fd::{BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt;
+use std::ptr;
 
 use anyhow::{Context, Result, bail, ensure};
 use nix::errno::Errno;
@@ -17,7 +18,8 @@ use super::Info;
 pub(super) enum Anonymous {
     Counter,
     Timer,
-    Signals,
+    /// A signalfd with this mask.
+    Signals(u64),
     Inotify,
     /// A pidfd of the process with this id.
     Process(u64),
@@ -38,7 +40,7 @@ impl Anonymous {
         Ok(match name {
             "[eventfd]" => Anonymous::Counter,
             "[timerfd]" => Anonymous::Timer,
-            "[signalfd]" => Anonymous::Signals,
+            "[signalfd]" => Anonymous::Signals(u64::from_str_radix(info.field("sigmask"), 16)?),
             "[eventpoll]" => Anonymous::Epoll(info.all("tfd").filter_map(Watch::parse).collect()),
             "[pidfd]" => {
                 Anonymous::Process(info.field("Pid").parse().context("it waits for a process that has ended")?)
@@ -52,11 +54,12 @@ impl Anonymous {
     }
 
     pub(super) fn create(&self) -> Result<OwnedFd> {
-        let no_signals = 0_u64;
         let (call, [a, b, c]) = match self {
             Anonymous::Counter => (Sysno::eventfd2, [0, 0, 0]),
             Anonymous::Timer => (Sysno::timerfd_create, [libc::CLOCK_MONOTONIC as u64, 0, 0]),
-            Anonymous::Signals => (Sysno::signalfd, [u64::MAX, &raw const no_signals as u64, size_of::<u64>() as u64]),
+            Anonymous::Signals(mask) => {
+                (Sysno::signalfd, [u64::MAX, ptr::from_ref(mask) as u64, size_of_val(mask) as u64])
+            }
             Anonymous::Inotify => (Sysno::inotify_init1, [0, 0, 0]),
             Anonymous::Process(pid) => (Sysno::pidfd_open, [*pid, 0, 0]),
             Anonymous::Epoll(_) => return Ok(Epoll::new(EpollCreateFlags::empty())?.0),

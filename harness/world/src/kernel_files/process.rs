@@ -149,24 +149,51 @@ fn mappings(process: &Process) -> Option<Vec<u8>> {
 
     // The kernel pads a line to this width before its name.
     let line_of = |addresses: Range<u64>, rights: &str, name: &str| {
-        format!("{:<73}{name}\n", format!("{:x}-{:x} {rights} 00000000 00:00 0", addresses.start, addresses.end))
+        let start = format!("{:08x}-{:08x} {rights} 00000000 00:00 0 ", addresses.start, addresses.end);
+        if name.is_empty() { format!("{start}\n") } else { format!("{start:<73}{name}\n") }
     };
 
     let mut maps = Vec::with_capacity(real.len());
-    for line in real.split_inclusive(|byte| *byte == b'\n') {
-        let text = String::from_utf8_lossy(line);
-        if addresses_of(&text).as_ref() == Some(&pages) {
+    let mut lines = real.split_inclusive(|byte| *byte == b'\n').peekable();
+
+    while let Some(line) = lines.next() {
+        if addresses_of(&String::from_utf8_lossy(line)).as_ref() == Some(&pages) {
             maps.extend(line_of(pages.start..object, "r--p", "[vvar]").bytes());
             maps.extend(line_of(object..pages.end, "r-xp", "[vdso]").bytes());
-        } else if let Some((unnamed, _)) =
-            text.split_once(" [vdso]").or(text.split_once(" [vvar")).filter(|_| !text.contains('/'))
-        {
-            maps.extend(format!("{} \n", unnamed.trim_end()).bytes());
+        } else if let Some(mut whole) = Unnamed::of(line) {
+            // Whether the kernel joins neighbours depends on their history, which a snapshot does not keep.
+            while lines.next_if(|next| Unnamed::of(next).is_some_and(|next| whole.join(&next))).is_some() {}
+            maps.extend(line_of(whole.addresses, whole.rights, "").bytes());
         } else {
             maps.extend(line);
         }
     }
     Some(maps)
+}
+
+/// A mapping without a file and without a name. The kernel's own vDSO is shown as such.
+struct Unnamed<'a> {
+    addresses: Range<u64>,
+    rights: &'a str,
+}
+
+impl Unnamed<'_> {
+    fn of(line: &[u8]) -> Option<Unnamed<'_>> {
+        let line = str::from_utf8(line).ok()?;
+        let columns: Vec<&str> = line.split_whitespace().collect();
+
+        let is_unnamed = columns.get(5).is_none_or(|name| name.starts_with("[vvar") || *name == "[vdso]");
+        is_unnamed.then_some(Unnamed { addresses: addresses_of(line)?, rights: columns.get(1)? })
+    }
+
+    /// Takes in the next mapping if that continues it.
+    fn join(&mut self, next: &Unnamed<'_>) -> bool {
+        let continues = next.addresses.start == self.addresses.end && next.rights == self.rights;
+        if continues {
+            self.addresses.end = next.addresses.end;
+        }
+        continues
+    }
 }
 
 /// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many pages resident.
