@@ -152,7 +152,7 @@ impl PreparedRun {
             session::up(elected.map_err(failed), &mut stop).await?;
         }
 
-        if let Some(other) = branch::after_start(&spec, &folder)? {
+        if let Some(other) = branch::after_start(&folder)? {
             (_, workload) = other.resolve(BackendKind::Programs)?;
             spec = other;
         }

@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::time::Instant;
 
+use nix::sys::stat::fstat;
 use rand::{Rng, RngExt};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::extents::{self, ExtentProperty};
 use super::reopened;
+
+use crate::attic;
 
 /// Unit in which the kernel writes back.
 pub(super) const PAGE: u64 = 4096;
@@ -208,7 +211,7 @@ impl DirtyFile {
 
     /// Returns true if the file has no name any more.
     pub(super) fn is_gone(&self) -> io::Result<bool> {
-        Ok(self.file.metadata()?.nlink() == 0)
+        Ok(attic::without_attic(fstat(&self.file)?).st_nlink == 0)
     }
 
     /// Simulates a loss of power: restores the durable content, except for pages that survive. Returns the number of

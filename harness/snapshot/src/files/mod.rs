@@ -157,6 +157,7 @@ pub(crate) fn path_of(descriptor: impl AsFd) -> PathBuf {
 
 /// Opens a file once more, with a description of its own.
 pub(crate) fn reopen(descriptor: impl AsFd, flags: OFlags) -> Result<File> {
-    let flags = flags.difference(OFlags::NOFOLLOW) | OFlags::CLOEXEC;
+    // The flags of a file that was made without a name include that for folders (`O_TMPFILE`).
+    let flags = flags.difference(OFlags::NOFOLLOW | OFlags::DIRECTORY) | OFlags::CLOEXEC;
     Ok(rustix::fs::open(path_of(descriptor), flags, Mode::empty())?.into())
 }

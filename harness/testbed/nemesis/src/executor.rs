@@ -223,21 +223,30 @@ impl FaultExecutor {
         self.report.unhealed.is_none()
     }
 
-    /// Injects a fault that is not in the schedule, and ends it as soon as it is proven.
-    pub(super) async fn inject_and_end(&mut self, number: usize, fault: &Fault, log: &mut impl FaultLog) -> Result<()> {
+    /// Injects a fault that is not in the schedule, and ends it as soon as it is proven. Returns false if it
+    /// has not ended as it should.
+    pub(super) async fn inject_and_end(
+        &mut self,
+        number: usize,
+        fault: &Fault,
+        log: &mut impl FaultLog,
+    ) -> Result<bool> {
         let measured = |phase, outcome| Measured::at_once(phase, fault.kind(), outcome);
 
         log.write(NemesisEvent::invoke(Phase::Start, fault)).await?;
         let begun = match self.backend.begin(fault, &mut self.rng).await {
             Ok(begun) => begun,
-            Err(error) => return self.record_as(number, &measured(Phase::Start, Err(error)), log).await.map(drop),
+            Err(error) => return self.record_as(number, &measured(Phase::Start, Err(error)), log).await.map(|_| false),
         };
         let beginning = begun.proof.clone().receipt().await;
         self.record_as(number, &measured(Phase::Start, beginning), log).await?;
 
         log.write(NemesisEvent::invoke(Phase::Stop, &begun.fault)).await?;
         let end = async { self.backend.end(begun).await?.receipt().await }.await;
-        self.record_as(number, &measured(Phase::Stop, end), log).await.map(drop)
+        let has_ended = end.is_ok();
+
+        self.record_as(number, &measured(Phase::Stop, end), log).await?;
+        Ok(has_ended)
     }
 
     pub fn into_report(self) -> NemesisReport {

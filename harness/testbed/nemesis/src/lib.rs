@@ -217,10 +217,10 @@ impl Nemesis {
 
         let schedule = executor.scheduler.schedule();
         for (number, stop) in (schedule.faults.len() + 1..).zip(last_restart::stops(system, schedule)) {
-            if self.is_cut_short() {
+            // No further node goes down while one has not come back.
+            if self.is_cut_short() || !executor.inject_and_end(number, &stop, self).await? {
                 break;
             }
-            executor.inject_and_end(number, &stop, self).await?;
         }
         Ok(())
     }

@@ -90,7 +90,7 @@ impl Name {
 
     /// Describes the file that has the name.
     pub(super) fn stat(&self) -> Option<libc::stat> {
-        fstatat(&self.folder, self.leaf.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW).ok()
+        fstatat(&self.folder, self.leaf.as_os_str(), AtFlags::AT_SYMLINK_NOFOLLOW).ok().map(attic::without_attic)
     }
 
     /// Returns its whole path in the caller's container.

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use grudge_linux::attic;
 use grudge_linux::disk::{DiskPath, SimulatedDisk};
 use nix::errno::Errno;
 use nix::libc;
@@ -88,6 +89,7 @@ impl Storage {
 
     /// Returns the record of a file of the caller.
     pub(crate) fn inode(&mut self, call: &Call, stat: &libc::stat) -> Rc<Inode> {
+        let stat = &attic::without_attic(*stat);
         if stat.st_nlink == 0
             && let Some(inode) = call.descriptors.inode_of(stat)
         {

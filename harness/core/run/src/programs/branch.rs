@@ -1,7 +1,9 @@
 //! The branch points of a run, as its harness passes them inside of a world.
 //!
-//! Every simulated run marks them, whether or not a snapshot is taken. So a test runs in the same way from its beginning
-//! as from the snapshot of another test.
+//! Every simulated run marks them, and reads its test again there, whether or not a snapshot is taken. So the harness makes
+//! the same calls in a branch as in the plain run of that test, and its threads take their turns in the same order.
+
+use std::fs;
 
 use anyhow::Context;
 use grudge_linux::simulation::{self, BranchPoint, Request};
@@ -9,21 +11,27 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::{FaultScheduler, Step};
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::RunFolder;
+use serde::Deserialize;
 
-/// Marks the end of the start. Returns the test with which the run goes on, if that may be another one now.
-pub(crate) fn after_start(spec: &TestSpec, folder: &RunFolder) -> Result<Option<TestSpec>, Failure> {
+/// The part of a test that may change at a step.
+#[derive(Deserialize)]
+struct Sequel {
+    script: Vec<Step>,
+}
+
+/// Marks the end of the start. Returns the test with which a simulated run goes on.
+pub(crate) fn after_start(folder: &RunFolder) -> Result<Option<TestSpec>, Failure> {
     if !simulation::is_inside() {
         return Ok(None);
     }
 
-    let has_branched = simulation::reach(BranchPoint::Start).context("cannot reach the world")?;
-    let other = has_branched.then(|| TestSpec::read(&folder.test())).transpose()?;
+    simulation::reach(BranchPoint::Start).context("cannot reach the world")?;
+    let spec = TestSpec::read(&folder.test())?;
 
-    let spec = other.as_ref().unwrap_or(spec);
     if spec.start().seed != spec.seed {
         simulation::tell(&Request::Reseed(spec.seed)).context("cannot reach the world")?;
     }
-    Ok(other)
+    Ok(Some(spec))
 }
 
 /// Lets a scheduler mark each step of its script.
@@ -33,9 +41,10 @@ pub(crate) fn before_steps(scheduler: FaultScheduler, folder: &RunFolder) -> Fau
     }
 
     let test = folder.test();
-    let on_step = move |step| -> Option<Vec<Step>> {
+    let on_step = move |step| {
         let has_branched = simulation::reach(BranchPoint::Step(step)).expect("a world knows its own requests");
-        has_branched.then(|| TestSpec::read(&test).expect("the test of a branch has been checked").script)
+        let text = fs::read_to_string(&test).unwrap_or_default();
+        has_branched.then(|| toml::from_str::<Sequel>(&text).expect("the supervisor has written the test").script)
     };
     scheduler.with_branching(Box::new(on_step))
 }
