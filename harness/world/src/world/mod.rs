@@ -22,7 +22,7 @@ use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::Pid;
 
-use crate::arch::{DeniedCounter, can_trap_cpuid};
+use crate::arch::{DeniedInstructions, can_trap_cpuid};
 use crate::coverage::{Coverage, FunctionRecord};
 use crate::descriptor::{Descriptions, Streams};
 use crate::futex::Futexes;
@@ -154,7 +154,7 @@ impl World {
     /// # Errors
     /// The world cannot go on.
     pub fn run(&mut self) -> Result<End, Halt> {
-        let _counter = DeniedCounter::begin();
+        let _denied = DeniedInstructions::begin();
         loop {
             self.settle()?;
             if let Some(status) = self.harness.status {

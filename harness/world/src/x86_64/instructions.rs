@@ -1,8 +1,11 @@
 //! The instructions that tell a program of the real machine without a system call. They are made to fault.
 
-use std::arch::x86_64::__cpuid_count;
+use std::arch::x86_64::{__cpuid_count, CpuidResult};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
+use grudge_linux::mutex::lock;
 use nix::libc;
 use syscalls::Sysno;
 
@@ -15,14 +18,23 @@ const ARCH_SET_CPUID: u64 = 0x1012;
 /// The call that makes `cpuid` fault, until the next program is executed.
 pub(crate) const TRAP_CPUID: (Sysno, [u64; 6]) = (Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0]);
 
+/// The instruction `cpuid`.
+pub(super) const CPUID: [u8; 2] = [0x0f, 0xa2];
+
 /// The cycles of the simulated processor in a nanosecond.
 const CYCLES: u128 = 2;
 
 /// Returns true if this processor and kernel can make `cpuid` fault. Without that, programs learn that there are
 /// instructions for random numbers, whose results no seed fixes.
 pub fn can_trap_cpuid() -> bool {
-    // SAFETY: allowing the instruction changes nothing. The kernel refuses even that if it cannot forbid it.
-    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, 1) == 0 }
+    // Allowing the instruction changes nothing. The kernel refuses even that if it cannot forbid it.
+    allow_cpuid(true)
+}
+
+/// Allows or forbids `cpuid` to the calling thread. Returns false if the kernel refuses.
+pub(super) fn allow_cpuid(is_allowed: bool) -> bool {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::syscall(libc::SYS_arch_prctl, ARCH_SET_CPUID, u64::from(is_allowed)) == 0 }
 }
 
 /// An instruction that reads the time-stamp counter.
@@ -62,8 +74,6 @@ pub(crate) enum Emulated {
 
 /// Executes the instruction at which a thread with these registers has faulted, if it is one of these.
 pub(crate) fn emulate(tracee: Tracee, registers: &mut Registers, now: Duration) -> Option<Emulated> {
-    const CPUID: [u8; 2] = [0x0f, 0xa2];
-
     let code: [u8; 3] = tracee.read_mapped(registers.rip);
     if code.starts_with(&CPUID) {
         let answer = identify(registers.rax as u32, registers.rcx as u32);
@@ -93,9 +103,12 @@ fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
     const RDPID: u32 = 1 << 22;
     const WAITPKG: u32 = 1 << 5;
 
+    // Each program asks the same questions when it starts, and a virtual machine is slow to answer.
+    static ANSWERS: Mutex<BTreeMap<[u32; 2], CpuidResult>> = Mutex::new(BTreeMap::new());
+
     // SAFETY: every x86-64 processor has the instruction.
     #[allow(unused_unsafe, reason = "older compilers need it")]
-    let real = unsafe { __cpuid_count(leaf, subleaf) };
+    let real = *lock(&ANSWERS).entry([leaf, subleaf]).or_insert_with(|| unsafe { __cpuid_count(leaf, subleaf) });
     let [eax, ebx, ecx, edx] = [real.eax, real.ebx, real.ecx, real.edx];
 
     match (leaf, subleaf) {

@@ -4,8 +4,8 @@
 //! The rest of the crate knows this folder as `arch`.
 
 pub(crate) mod calls;
-mod counter;
 pub(crate) mod debug_registers;
+mod denial;
 mod instructions;
 mod layouts;
 mod operand;
@@ -15,7 +15,7 @@ pub(crate) mod spin;
 pub(crate) mod stepping;
 pub(crate) mod vdso;
 
-pub(crate) use counter::{DeniedCounter, deny_counter};
+pub(crate) use denial::{DeniedInstructions, deny_counter};
 pub use instructions::can_trap_cpuid;
 pub(crate) use instructions::{Emulated, TRAP_CPUID, emulate};
 pub(crate) use layouts::{EpollEvent, processor_info};
