@@ -45,6 +45,8 @@ pub struct WorldRecord {
     pub digest: String,
     /// The number of those calls.
     pub calls: u64,
+    /// Those of them that were made before the cluster was ready.
+    pub calls_of_start: u64,
     /// The simulated time, with the start of the cluster.
     pub seconds: f64,
     /// The model of the real processor.

@@ -32,6 +32,8 @@ pub struct Record {
     pub digest: u64,
     /// The number of those calls.
     pub calls: u64,
+    /// Those of them that were made before [`BranchPoint::Start`](grudge_linux::simulation::BranchPoint::Start).
+    pub calls_of_start: u64,
     /// The simulated time, with the start of the cluster.
     pub simulated: Duration,
     /// The number of processors that the seed has given to each machine.
@@ -98,6 +100,7 @@ impl fmt::Display for Divergence {
 pub(crate) struct Recorder {
     digest: u64,
     calls: u64,
+    calls_of_start: u64,
     /// The time at which the part that repeats has ended.
     end: Option<Duration>,
     inputs: BTreeMap<PathBuf, Input>,
@@ -119,6 +122,7 @@ impl Recorder {
         Recorder {
             digest: 0,
             calls: 0,
+            calls_of_start: 0,
             end: None,
             inputs: BTreeMap::new(),
             digests: settings.digests.take().map(BufWriter::new),
@@ -189,6 +193,10 @@ impl Recorder {
         self.divergence.as_ref()
     }
 
+    pub(crate) fn note_end_of_start(&mut self) {
+        self.calls_of_start = self.calls;
+    }
+
     pub(crate) fn note_exit(&mut self, time: Option<Duration>) {
         self.last_exit = time;
     }
@@ -246,6 +254,7 @@ impl Recorder {
         Ok(Record {
             digest: self.digest,
             calls: self.calls,
+            calls_of_start: self.calls_of_start,
             simulated: self.end.unwrap_or_default(),
             processors,
             traps_cpuid,

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use grudge_checkers::verdict::Verdict;
-use grudge_lab::{Job, Lab, Trial, World};
+use grudge_lab::{Job, Lab, Snapshots, Study, Trial, World};
 use grudge_reports::{CheckRecord, Triage};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::stop::{self, Stopper};
@@ -135,7 +135,9 @@ impl Series<'_> {
     }
 
     fn job(&self, seed: u64) -> Job {
-        Job { arguments: self.arguments.clone(), ..Job::from(TestSpec { seed, ..self.spec.clone() }) }
+        let snapshots = if self.spec.start_seed.is_some() { Snapshots::AtStart } else { Snapshots::None };
+        let study = Study { snapshots, ..Study::default() };
+        Job { arguments: self.arguments.clone(), study, ..Job::from(TestSpec { seed, ..self.spec.clone() }) }
     }
 }
 

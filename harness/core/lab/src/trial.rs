@@ -185,8 +185,11 @@ impl Trial {
                 waiting + COST_OF_OPERATION.mul_f64(run.operations() as f64)
             }
             Record::InFolder(stored) => {
-                let world = stored.run.results.environment.world.as_ref();
-                world.map_or(self.took, |world| COST_OF_WORLD + COST_OF_CALL.mul_f64(world.calls as f64))
+                let Some(world) = &stored.run.results.environment.world else { return self.took };
+
+                // A start that it shares with other tests is made once for all.
+                let shared = if self.spec.start_seed.is_some() { world.calls_of_start } else { 0 };
+                COST_OF_WORLD + COST_OF_CALL.mul_f64((world.calls - shared) as f64)
             }
         }
     }

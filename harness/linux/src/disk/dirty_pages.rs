@@ -143,7 +143,10 @@ impl DirtyFile {
     fn read(&self, page: u64) -> io::Result<Old> {
         let held = self.length.saturating_sub(page * PAGE).min(PAGE);
         let bytes = read_at_most(&self.file, page * PAGE, held)?;
-        Ok(bytes.iter().any(|byte| *byte != 0).then(|| bytes.into_boxed_slice()))
+
+        // Without an early end, the loop looks at many bytes at a time. Most pages of a truncated log are zeros.
+        let has_data = bytes.iter().fold(0, |all, byte| all | byte) != 0;
+        Ok(has_data.then(|| bytes.into_boxed_slice()))
     }
 
     /// Records that the journal was written, and with it a length that was set, but not the data.

@@ -60,6 +60,18 @@ impl TestSpec {
         }
     }
 
+    /// Returns the index of the last step up to whose fault its run is the same as that of another test.
+    #[must_use]
+    pub fn last_shared_step(&self, other: &TestSpec) -> Option<usize> {
+        let is_shared = |step: &usize| {
+            Prefix::of(&self.script, *step).is_some_and(|own| Prefix::of(&other.script, *step) == Some(own))
+        };
+        let step = (0..self.script.len()).rev().find(is_shared)?;
+
+        let point = BranchPoint::Step(step);
+        (self.past(point) == other.past(point)).then_some(step)
+    }
+
     /// Returns what a simulation of its programs depends on until a point; none if that is the whole test.
     #[must_use]
     pub fn past(&self, point: BranchPoint) -> Option<Past> {

@@ -4,7 +4,7 @@ use std::error::Error;
 
 use grudge_linux::clock::ClockSettings;
 use grudge_linux::disk::DiskCommand;
-use grudge_linux::simulation::{Request, StalledThread, Topic};
+use grudge_linux::simulation::{BranchPoint, Request, StalledThread, Topic};
 use nix::errno::Errno;
 use serde::Serialize;
 
@@ -58,6 +58,10 @@ impl World {
                 return answer(self.recorder.handicaps());
             }
             Request::Reach(point) => {
+                if point == BranchPoint::Start {
+                    self.recorder.note_end_of_start();
+                }
+
                 // No change of a stream may be left for later, since a snapshot would lose it.
                 self.streams.touch();
                 self.harness.reached = Some(point);

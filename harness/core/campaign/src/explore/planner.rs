@@ -13,8 +13,8 @@ use super::scheduler::{Bill, Scheduler, SourceTally, Turn};
 use super::sources::{self, Claim, Source, SourceName, SourceReports, TestId};
 use super::{Exploration, Mechanism};
 
-/// So many tests in a row have the same seed for their start. That also decides the processors and the first leader.
-const TESTS_PER_START: usize = 32;
+/// The tests of so many turns in a row have the same seed for their start. That also decides the processors and the first leader.
+const TURNS_PER_START: u64 = 32;
 
 pub(super) struct Planner {
     pub(super) known: Knowledge,
@@ -22,6 +22,9 @@ pub(super) struct Planner {
     scheduler: Scheduler,
     /// The turns of the tests that have not ended.
     turns: BTreeMap<TestId, Turn>,
+    last_turn: Option<Turn>,
+    /// The number of all turns so far, without those of siblings.
+    turns_begun: u64,
     rng: ChaCha8Rng,
 }
 
@@ -29,11 +32,37 @@ impl Planner {
     pub(super) fn new(mut known: Knowledge, settings: &Exploration<'_>) -> Planner {
         let rng = ChaCha8Rng::seed_from_u64(known.space.base().seed);
         let sources = sources::all(&mut known, settings);
-        Planner { known, sources, scheduler: Scheduler::default(), turns: BTreeMap::new(), rng }
+        Planner {
+            known,
+            sources,
+            scheduler: Scheduler::default(),
+            turns: BTreeMap::new(),
+            last_turn: None,
+            turns_begun: 0,
+            rng,
+        }
     }
 
     /// Draws a test; none if no source has one.
     pub(super) fn next(&mut self, id: TestId) -> Option<TestSpec> {
+        let (turn, spec) = self.next_sibling(id).or_else(|| self.next_in_turn(id))?;
+        self.turns.insert(id, turn);
+        self.last_turn = Some(turn);
+
+        // A regression has to begin as it did when it failed.
+        let shares_start = self.known.space.world.has_snapshots() && turn.source != SourceName::Regressions;
+        Some(TestSpec { start_seed: spec.start_seed.or(shares_start.then(|| self.start_seed())), ..spec })
+    }
+
+    fn next_sibling(&mut self, id: TestId) -> Option<(Turn, TestSpec)> {
+        let last = self.last_turn?;
+        let source = self.sources.iter_mut().find(|source| source.name() == last.source && source.has_siblings())?;
+
+        let spec = source.next(id, &mut self.known, &mut self.rng)?;
+        Some((self.scheduler.prolong(&last), spec))
+    }
+
+    fn next_in_turn(&mut self, id: TestId) -> Option<(Turn, TestSpec)> {
         let claim_of = |source: &dyn Source| Some((source.name(), source.claim(&self.known)?));
         let mut claims: Vec<(SourceName, Claim)> = self.sources.iter().filter_map(|it| claim_of(it.as_ref())).collect();
 
@@ -42,9 +71,8 @@ impl Planner {
             let source = self.sources.iter_mut().find(|source| source.name() == turn.source)?;
 
             if let Some(spec) = source.next(id, &mut self.known, &mut self.rng) {
-                let spec = if turn.source == SourceName::Regressions { spec } else { self.with_shared_start(spec, id) };
-                self.turns.insert(id, turn);
-                return Some(spec);
+                self.turns_begun += 1;
+                return Some((turn, spec));
             }
 
             claims.retain(|(name, _)| *name != turn.source);
@@ -52,16 +80,11 @@ impl Planner {
         }
     }
 
-    /// Lets a new test begin as its neighbours do, so that their cluster has to start only once.
-    fn with_shared_start(&self, spec: TestSpec, TestId(number): TestId) -> TestSpec {
-        let space = &self.known.space;
-        if !space.world.has_snapshots() {
-            return spec;
-        }
-
-        let mut rng = ChaCha8Rng::seed_from_u64(space.base().seed);
-        rng.set_stream(1 + (number / TESTS_PER_START) as u64);
-        TestSpec { start_seed: spec.start_seed.or(Some(draw_seed(&mut rng))), ..spec }
+    /// Returns the seed with which new tests start their cluster at present, so that this has to start only once.
+    fn start_seed(&self) -> u64 {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.known.space.base().seed);
+        rng.set_stream(1 + self.turns_begun / TURNS_PER_START);
+        draw_seed(&mut rng)
     }
 
     /// Returns true if all tests of its sources have been run.

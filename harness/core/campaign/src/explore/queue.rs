@@ -68,7 +68,12 @@ impl Queue {
         if planner.known.space.effort.lookahead == Lookahead::None {
             self.draw(1, planner);
         }
-        self.waiting.pop_front()
+
+        let (mut job, basis) = self.waiting.pop_front()?;
+        if planner.known.space.world.has_snapshots() && planner.known.uses(Mechanism::Snapshots) {
+            job.study.snapshots = Snapshots::for_sibling(&job.spec, self.waiting.front().map(|(next, _)| &next.spec));
+        }
+        Some((job, basis))
     }
 
     /// Notes the end of a test.
@@ -86,10 +91,7 @@ impl Queue {
         for label in self.drawn..self.drawn + count {
             let Some(spec) = planner.next(TestId(label)) else { return };
 
-            let mut job = Job { label, ..Recording::job(spec, planner.known.records_functions()) };
-            if planner.known.uses(Mechanism::Snapshots) {
-                job.study.snapshots = Snapshots::AtStart;
-            }
+            let job = Job { label, ..Recording::job(spec, planner.known.records_functions()) };
             self.waiting.push_back((job, Arc::clone(&basis)));
             self.drawn += 1;
         }

@@ -52,6 +52,7 @@ pub(super) struct SourceTally {
 }
 
 /// The turn of a source. It is paid for in advance by an estimate, since further tests are drawn before its run has ended.
+#[derive(Clone, Copy)]
 pub(super) struct Turn {
     pub(super) source: SourceName,
     weight: u32,
@@ -100,6 +101,12 @@ impl Scheduler {
         // Even a run that costs nothing uses up its turn.
         account.clock += turn.estimate / turn.weight + Duration::from_nanos(1);
         Some(turn)
+    }
+
+    /// Gives a source a further turn at once, which it pays for like any other.
+    pub(super) fn prolong(&mut self, last: &Turn) -> Turn {
+        self.accounts.entry(last.source).or_default().clock += last.estimate / last.weight;
+        *last
     }
 
     fn turn_of(&self, source: SourceName, share: u32, rewards_news: bool) -> Turn {

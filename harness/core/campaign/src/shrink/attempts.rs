@@ -79,6 +79,8 @@ pub(crate) struct Attempts<'a> {
     pub(crate) cutoff: Option<Cutoff>,
     /// If present, a failure counts only if its run has left no other checks undecided.
     pub(crate) tolerated: Option<&'a UndecidedChecks>,
+    /// The test of which they are variants, if any. A snapshot before their first change can serve the next variant.
+    pub(crate) original: Option<&'a TestSpec>,
     pub(crate) budget: Budget,
 }
 
@@ -107,7 +109,7 @@ enum Try {
 impl<'a> Attempts<'a> {
     /// Returns attempts in which each test has all its tries, and every failure counts.
     pub(crate) fn new(lab: &'a mut Lab, goal: &'a Goal, seeds: Seeds, budget: Budget) -> Attempts<'a> {
-        Attempts { lab, goal, seeds, cutoff: None, tolerated: None, budget }
+        Attempts { lab, goal, seeds, cutoff: None, tolerated: None, original: None, budget }
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {
@@ -130,15 +132,13 @@ impl<'a> Attempts<'a> {
 
         // The tests take turns, so that all get equally many tries if the time ends.
         let order = (0..turns).flat_map(|turn| (0..tests.len()).map(move |label| (turn, label)));
-        let has_snapshots = self.lab.world().has_snapshots();
-        let keeps_start = has_snapshots && !matches!(self.seeds, Seeds::Measuring { .. });
-
+        let sharing = Sharing::of(self);
         let jobs = order.filter_map(|(turn, label)| {
             let seed = *seeds[label].get(turn)?;
             if !may_start(&tests[label]) {
                 return None;
             }
-            Some(Job { label, ..job_of(&tests[label], seed, keeps_start) })
+            Some(Job { label, ..sharing.job(&tests[label], seed) })
         });
 
         let Attempts { goal, cutoff, tolerated, budget, .. } = *self;
@@ -167,13 +167,43 @@ impl<'a> Attempts<'a> {
     }
 }
 
-/// Returns the job of one try. If it keeps the start of its test, it can go on from the snapshot of another try.
-fn job_of(test: &TestSpec, seed: u64, keeps_start: bool) -> Job {
-    let start_seed = if keeps_start && seed != test.seed { Some(test.start().seed) } else { test.start_seed };
-    let snapshots = if keeps_start || start_seed.is_some() { Snapshots::AtStart } else { Snapshots::None };
+/// The part of their runs that tries have in common, and so can take from a snapshot.
+#[derive(Clone, Copy)]
+enum Sharing<'a> {
+    Nothing,
+    /// The start, if their test has a seed for that.
+    GivenStart,
+    /// The start, whichever seeds they have afterwards.
+    Start,
+    /// All up to their first change of this test.
+    Steps(&'a TestSpec),
+}
 
-    let study = Study { snapshots, trusts_branch: true, ..Study::default() };
-    Job { study, ..Job::from(TestSpec { seed, start_seed, ..test.clone() }) }
+impl<'a> Sharing<'a> {
+    fn of(attempts: &Attempts<'a>) -> Sharing<'a> {
+        match (attempts.seeds, attempts.original) {
+            _ if !attempts.lab.world().has_snapshots() => Sharing::Nothing,
+            (Seeds::Measuring { .. }, _) => Sharing::GivenStart,
+            (Seeds::Own { .. }, Some(original)) => Sharing::Steps(original),
+            _ => Sharing::Start,
+        }
+    }
+
+    /// Returns the job of a try. If it fails and is kept, it is run once more from its beginning.
+    fn job(self, test: &TestSpec, seed: u64) -> Job {
+        let mut spec = TestSpec { seed, ..test.clone() };
+        if matches!(self, Sharing::Start) && seed != test.seed {
+            spec.start_seed = Some(test.start().seed);
+        }
+
+        let snapshots = match self {
+            Sharing::Nothing => Snapshots::None,
+            Sharing::GivenStart if spec.start_seed.is_none() => Snapshots::None,
+            Sharing::GivenStart | Sharing::Start => Snapshots::AtStart,
+            Sharing::Steps(original) => Snapshots::for_sibling(&spec, Some(original)),
+        };
+        Job { study: Study { snapshots, trusts_branch: true, ..Study::default() }, ..Job::from(spec) }
+    }
 }
 
 impl Cutoff {

@@ -234,12 +234,20 @@ impl Shrinker {
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Cutoff) -> Result<Vec<Outcome>, Failure> {
         let smallest = self.last_failure().filter(|_| self.demand.must_decide);
         let tolerated = smallest.map(|trial| UndecidedChecks::of(trial.judgements()));
-        let Shrinker { lab, goal, policy, demand, time, .. } = self;
+        let Shrinker { lab, goal, policy, demand, time, accepted, .. } = self;
+        let original = accepted.last().map(|last| &last.trial.spec);
 
         // The lab also knows how long a cluster takes to start and to end.
         let budget = if policy.always_runs_once() { Budget::UNLIMITED } else { time.budget };
-        let mut attempts =
-            Attempts { lab, goal, seeds: demand.seeds, cutoff: Some(cutoff), tolerated: tolerated.as_ref(), budget };
+        let mut attempts = Attempts {
+            lab,
+            goal,
+            seeds: demand.seeds,
+            cutoff: Some(cutoff),
+            tolerated: tolerated.as_ref(),
+            original,
+            budget,
+        };
         attempts.run_if(tests, &mut |test| time.start(test.time))
     }
 

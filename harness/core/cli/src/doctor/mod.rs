@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use anyhow::Context;
 use clap::Args;
 use grudge_reports::terminal;
-use grudge_run::programs;
+use grudge_run::programs::{self, trunks};
 use grudge_testbed::cluster::doctor::{CapabilityCheck, CapabilityState, examine};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::width;
@@ -50,6 +50,8 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
         None => {
             let mut checks = examine();
             checks.insert(checks.len() - 1, CapabilityCheck { capability: "simulation".into(), state: simulation() });
+            checks
+                .insert(checks.len() - 1, CapabilityCheck { capability: "snapshots".into(), state: trunks::examine() });
             checks.insert(checks.len() - 1, CapabilityCheck { capability: "conda".into(), state: conda() });
             show(args.json, &checks, &checks, || render(&checks))
         }

@@ -109,8 +109,14 @@ pub enum Snapshots {
     AtStart,
     /// Then, and before the fault of the step with this index.
     AtStep(usize),
-    /// Then, and before the fault of each step.
-    AtEachStep,
+}
+
+impl Snapshots {
+    /// Returns those of a test from which another one can go on, if there is one, and others with the same start.
+    #[must_use]
+    pub fn for_sibling(test: &TestSpec, other: Option<&TestSpec>) -> Snapshots {
+        other.and_then(|other| test.last_shared_step(other)).map_or(Snapshots::AtStart, Snapshots::AtStep)
+    }
 }
 
 /// A departure from the run that a test and its seed define. All faults end there, and no further one begins.

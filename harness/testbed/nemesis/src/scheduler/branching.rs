@@ -40,8 +40,7 @@ impl Prefix {
             (Trigger::At(later), Trigger::At(own)) => later < own,
             (trigger, _) => matches!(trigger, Trigger::At(_)),
         };
-        let looks_ahead = |trigger: &Trigger| matches!(trigger, Trigger::Next { .. });
-        if later.iter().any(may_come_first) || earlier.iter().flat_map(Step::triggers).chain([when]).any(looks_ahead) {
+        if later.iter().any(may_come_first) {
             return None;
         }
 

@@ -34,7 +34,7 @@ const LULL_MARGIN: Duration = Duration::from_millis(500);
 
 pub(super) struct CrashPoints {
     points: PointTests,
-    /// The number of its tests so far.
+    /// The number of its tests so far, without siblings.
     drawn: u64,
 }
 
@@ -74,13 +74,17 @@ impl Source for CrashPoints {
     }
 
     fn next(&mut self, id: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
-        self.drawn += 1;
+        self.drawn += u64::from(!self.has_siblings());
         let shows_each_loss = self.drawn.is_multiple_of(2);
 
         self.points.next(id, known, rng, |spec| {
             let spec = TestSpec { record_files: records_files(known), ..with_full_load(spec, &known.space) };
             if shows_each_loss { known.space.showing_each_loss(spec) } else { spec }
         })
+    }
+
+    fn has_siblings(&self) -> bool {
+        self.points.has_siblings()
     }
 
     fn conclude(&mut self, id: TestId, run: Option<&Essence>) {

@@ -114,18 +114,35 @@ pub(super) fn filled(
     rng: &mut ChaCha8Rng,
     draw: impl Fn(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>,
 ) -> TestSpec {
-    let faults = swarm(known, rng);
-    let palette = Palette { faults: &faults, tempo: tempo(&spec, known, rng), ..known.palette(&spec) };
     let length = known.length(&spec);
-
-    let mut script = Vec::new();
-    while palette.length(&script) < length + length / SPARE_SCRIPT_PART && script.len() < MAX_STEPS {
-        script.extend(draw(palette, rng));
-    }
+    let script = with_drawn_palette(&spec, known, rng, |palette, rng| {
+        let mut script = Vec::new();
+        while palette.length(&script) < length + length / SPARE_SCRIPT_PART && script.len() < MAX_STEPS {
+            script.extend(draw(palette, rng));
+        }
+        script
+    });
 
     let time = SignedDuration::try_from(length).unwrap_or(spec.time);
+    TestSpec { script, time, ..renewed(spec, known, rng) }
+}
+
+/// Draws the faults and the tempo of one run, and then its steps.
+pub(super) fn with_drawn_palette(
+    spec: &TestSpec,
+    known: &Knowledge,
+    rng: &mut ChaCha8Rng,
+    draw: impl FnOnce(Palette<'_>, &mut ChaCha8Rng) -> Vec<Step>,
+) -> Vec<Step> {
+    let faults = swarm(known, rng);
+    let palette = Palette { faults: &faults, tempo: tempo(spec, known, rng), ..known.palette(spec) };
+    draw(palette, rng)
+}
+
+/// Makes a test a new one, which has only the settings of an earlier one.
+pub(super) fn renewed(spec: TestSpec, known: &Knowledge, rng: &mut ChaCha8Rng) -> TestSpec {
     let start_seed = known.space.base().start_seed;
-    TestSpec { script, time, seed: draw_seed(rng), start_seed, record_files: records_files(known), ..spec }
+    TestSpec { seed: draw_seed(rng), start_seed, record_files: records_files(known), ..spec }
 }
 
 /// Returns true if tests should show the calls of their nodes on files. On real processes, that costs time and needs FUSE.

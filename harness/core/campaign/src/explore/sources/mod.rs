@@ -9,6 +9,7 @@ mod first_starts;
 mod messages;
 pub(super) mod outages;
 mod regressions;
+mod siblings;
 mod storms;
 mod variations;
 mod workload_choice;
@@ -90,6 +91,11 @@ pub(super) trait Source {
     /// Draws a test, unless it turns out to have none.
     fn next(&mut self, id: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec>;
 
+    /// Returns true if its next test is a [sibling](siblings) of its last, and so should follow at once.
+    fn has_siblings(&self) -> bool {
+        false
+    }
+
     /// Notes the end of one of its own tests. There is no run if it could not be started.
     fn conclude(&mut self, _id: TestId, _run: Option<&Essence>) {}
 
@@ -115,7 +121,7 @@ pub(super) fn all(known: &mut Knowledge, settings: &Exploration<'_>) -> Vec<Box<
         Box::new(first_starts::FirstStarts::new(shard)),
         Box::new(messages::Messages::new(known, shard)),
         Box::new(episodes::Episodes::new(shard)),
-        Box::new(variations::Variations),
+        Box::<variations::Variations>::default(),
     ];
 
     sources.retain(|source| settings.uses(source.name(), &known.space));

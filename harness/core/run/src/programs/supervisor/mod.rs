@@ -215,6 +215,7 @@ fn summary(record: &Record) -> WorldRecord {
     WorldRecord {
         digest: format!("{:016x}", record.digest),
         calls: record.calls,
+        calls_of_start: record.calls_of_start,
         seconds: record.simulated.as_secs_f64(),
         processor: processor(),
         processors: record.processors,

@@ -44,7 +44,7 @@ impl Snapshots {
 
         let survey = match world.survey(&self.storage, self.growth.max_bytes) {
             Ok(survey) => survey,
-            Err(why) => return tell(&Event::Refused { point, why: format!("{why:#}") }),
+            Err(why) => return tell(&Event::Refused { why: format!("{why:#}") }),
         };
 
         let branch = || {

@@ -4,6 +4,7 @@
 //! them if it has the same [past](TestSpec::past) there, and its run is then a *branch*. That is only a shortcut: the test
 //! has the same digest when it runs from its beginning, and it does so wherever no snapshot can be had.
 
+mod doctor;
 pub(crate) mod protocol;
 mod trunk;
 
@@ -12,12 +13,12 @@ use std::sync::Mutex;
 use std::{fs, io};
 
 use anyhow::Context;
+pub use doctor::examine;
 use grudge_linux::mutex::lock;
 use grudge_linux::simulation::BranchPoint;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
-use grudge_testbed::nemesis::unrolled;
 use grudge_testbed::spec::{Past, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::System;
@@ -44,11 +45,18 @@ pub struct Trunks {
     idle: Mutex<Vec<Trunk>>,
     /// The starts whose snapshots have failed.
     barren: Mutex<Vec<Past>>,
+    /// The reason for the last snapshot that was refused, or has failed.
+    last_obstacle: Mutex<Option<String>>,
 }
 
 impl Trunks {
     pub fn new(store: PathBuf, jobs: usize) -> Trunks {
-        Trunks { store, jobs, idle: Mutex::default(), barren: Mutex::default() }
+        Trunks { store, jobs, idle: Mutex::default(), barren: Mutex::default(), last_obstacle: Mutex::default() }
+    }
+
+    fn note_obstacle(&self, spec: &TestSpec, why: String) {
+        tracing::info!("no snapshot of {}: {why}", spec.name());
+        *lock(&self.last_obstacle) = Some(why);
     }
 
     /// Runs a test from the latest snapshot that fits, and copies its files into its folder, without the data of its nodes.
@@ -66,14 +74,14 @@ impl Trunks {
             return Ok(None);
         }
 
-        let on_refusal = |point, why| tracing::debug!("no snapshot at {point:?}: {why}");
+        let on_refusal = |why| self.note_obstacle(spec, why);
         let run = self
             .begin(spec, system, study)
             .and_then(|mut trunk| Ok((trunk.finish_run(spec, stop, on_refusal)?, trunk)));
         let (outcome, trunk) = match run {
             Ok(run) => run,
             Err(why) => {
-                tracing::info!("{} runs from its beginning, since a snapshot has failed: {why:#}", spec.name());
+                self.note_obstacle(spec, format!("{why:#}"));
                 lock(&self.barren).push(start);
                 return Ok(None);
             }
@@ -87,7 +95,6 @@ impl Trunks {
         let advice = || format!("cannot write in {}: {}", folder.path().display(), store::ADVICE);
         let mut report = take_report(trunk.folder().path())?;
         report.record.is_branch = true;
-        tracing::debug!("{} MiB in the snapshots of its trunk", trunk.bytes() >> 20);
 
         // Such a run has to begin again, in a world that lets time pass there.
         if report.computation.is_some() && study.patience.is_none() {
@@ -112,7 +119,12 @@ impl Trunks {
         drop(idle);
 
         let Some(mut trunk) = found else { return Trunk::plant(spec, system, study, growth, &self.store) };
-        tracing::debug!("{} goes on from snapshot {}", spec.name(), trunk.shared_snapshots(spec, study));
+        tracing::debug!(
+            "{} goes on from snapshot {} of a trunk with {} MiB",
+            spec.name(),
+            trunk.shared_snapshots(spec, study),
+            trunk.bytes() >> 20
+        );
         trunk.branch(spec, study, growth)?;
         Ok(trunk)
     }
@@ -135,14 +147,13 @@ impl Trunks {
 
 /// Returns the points at which a run of a test takes snapshots, unless it begins behind them.
 fn points_of(spec: &TestSpec, wanted: Snapshots) -> Vec<BranchPoint> {
-    let steps = match wanted {
-        Snapshots::None | Snapshots::AtStart => 0..0,
-        Snapshots::AtStep(step) => step..step + 1,
-        Snapshots::AtEachStep => 0..unrolled(&spec.script).map_or(0, |steps| steps.len()),
-    };
+    let mut points = vec![BranchPoint::Start];
+    if let Snapshots::AtStep(step) = wanted {
+        points.push(BranchPoint::Step(step));
+    }
 
-    let points = [BranchPoint::Start].into_iter().chain(steps.map(BranchPoint::Step));
-    points.filter(|point| spec.past(*point).is_some()).collect()
+    points.retain(|point| spec.past(*point).is_some());
+    points
 }
 
 /// Copies what a run has recorded. The folders that its nodes have made stay behind, and so do the mounts of its harness.

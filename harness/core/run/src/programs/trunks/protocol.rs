@@ -28,7 +28,7 @@ pub(crate) enum Event {
     /// A snapshot was taken, and the run goes on from it.
     Taken { point: BranchPoint, bytes: usize },
     /// None could be taken, and the run goes on without.
-    Refused { point: BranchPoint, why: String },
+    Refused { why: String },
     /// A snapshot cannot be restored, and its run is lost.
     Spoiled { why: String },
     /// A branch has ended, or a snapshot was dropped.

@@ -111,7 +111,7 @@ impl Trunk {
         &mut self,
         spec: &TestSpec,
         stop: &Stop,
-        mut on_refusal: impl FnMut(BranchPoint, String),
+        mut on_refusal: impl FnMut(String),
     ) -> Result<Outcome> {
         let mut is_interrupted = false;
         loop {
@@ -120,7 +120,7 @@ impl Trunk {
                     let past = spec.past(point).expect("no other point is asked for");
                     self.snapshots.push(Snapshot { point, past, bytes });
                 }
-                Ok(Event::Refused { point, why }) => on_refusal(point, why),
+                Ok(Event::Refused { why }) => on_refusal(why),
                 Ok(Event::Spoiled { why }) => bail!("{why}"),
                 Ok(Event::Ended { has_succeeded: true }) => return Ok(Outcome::Branch),
                 Ok(Event::Ended { has_succeeded: false }) => bail!("{}", self.supervisor.read_errors()?.trim()),

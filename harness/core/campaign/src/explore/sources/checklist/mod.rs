@@ -262,6 +262,17 @@ impl Checklist {
         place.seen.earlier_run.as_ref().filter(|_| is_needed && matches!(self.route(item), Route::Approach(_)))
     }
 
+    /// Returns the other open points at the call of a point, if the way to that call costs more than a crash there.
+    pub(super) fn neighbours(&self, ItemId(index): ItemId, recovery: Duration) -> Vec<ItemId> {
+        let item = &self.items[index];
+        let seen = &self.places[item.place].seen;
+
+        let is_far = matches!(self.route(item), Route::Approach(_)) || seen.interval > recovery;
+        let is_neighbour =
+            |other: &usize| *other != index && self.items[*other].place == item.place && self.items[*other].is_open();
+        (0..self.items.len()).filter(|_| is_far && seen.place.is_call()).filter(is_neighbour).map(ItemId).collect()
+    }
+
     /// Draws the episode of a point.
     pub(super) fn episode(&self, ItemId(index): ItemId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let item = &self.items[index];

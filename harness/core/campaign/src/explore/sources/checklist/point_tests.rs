@@ -1,10 +1,10 @@
 //! Makes tests of the most urgent points of a checklist, and tells it what has come of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use grudge_testbed::nemesis::Trigger;
 use grudge_testbed::nemesis::episodes::{Palette, Tempo};
+use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
 
@@ -12,17 +12,25 @@ use super::{Attempt, Checklist, ItemId};
 use crate::explore::chance::draw_seed;
 use crate::explore::knowledge::Knowledge;
 use crate::explore::recording::Essence;
-use crate::explore::sources::TestId;
+use crate::explore::sources::{TestId, siblings};
 
 /// A checklist with the attempts that are under way.
 pub(in crate::explore) struct PointTests {
     pub(in crate::explore) checklist: Checklist,
     attempts: BTreeMap<TestId, Vec<Attempt>>,
+    /// The tests that are drawn and not handed out, with their attempts.
+    siblings: VecDeque<(TestSpec, Vec<Attempt>)>,
+}
+
+/// A script with the points that it sets out for.
+struct Draft {
+    script: Vec<Step>,
+    attempts: Vec<Attempt>,
 }
 
 impl PointTests {
     pub(in crate::explore) fn new(checklist: Checklist) -> PointTests {
-        PointTests { checklist, attempts: BTreeMap::new() }
+        PointTests { checklist, attempts: BTreeMap::new(), siblings: VecDeque::new() }
     }
 
     /// Draws a test with the settings under which the most urgent points were seen, after `adapt` has changed them.
@@ -33,69 +41,120 @@ impl PointTests {
         rng: &mut ChaCha8Rng,
         adapt: impl FnOnce(TestSpec) -> TestSpec,
     ) -> Option<TestSpec> {
+        if self.siblings.is_empty() {
+            self.draw(known, rng, adapt)?;
+        }
+
+        let (spec, attempts) = self.siblings.pop_front()?;
+        self.attempts.insert(id, attempts);
+        Some(spec)
+    }
+
+    pub(in crate::explore) fn has_siblings(&self) -> bool {
+        !self.siblings.is_empty()
+    }
+
+    fn draw(
+        &mut self,
+        known: &Knowledge,
+        rng: &mut ChaCha8Rng,
+        adapt: impl FnOnce(TestSpec) -> TestSpec,
+    ) -> Option<()> {
         let (settings, mut items) = self.checklist.most_urgent(&known.fatal_kinds)?;
 
-        let spec = match self.checklist.earlier_run(items[0]).cloned() {
-            Some(earlier) => self.after_earlier_run(id, earlier, items[0], known, rng),
+        // Only the repetition of an earlier run is sure to reach some points.
+        let (spec, tempo) = match self.checklist.earlier_run(items[0]).cloned() {
+            Some(earlier) => {
+                items.truncate(1);
+                let tempo = known.palette(&earlier).tempo;
+                (earlier, tempo)
+            }
             None => {
                 items.retain(|item| self.checklist.earlier_run(*item).is_none());
-                let spec = adapt(TestSpec { seed: draw_seed(rng), ..settings.to_spec(&known.space) });
-                self.with_episodes(id, spec, &items, known, rng)
+                (adapt(TestSpec { seed: draw_seed(rng), ..settings.to_spec(&known.space) }), Tempo::Fast)
             }
         };
 
-        let estimate = known.palette(&spec).length(&spec.script);
-        Some(known.space.fitted_to_script(spec, estimate))
+        let drafts = self.drafts(&spec, Palette { tempo, ..known.palette(&spec) }, &items, known, rng);
+        let (scripts, attempts): (_, Vec<_>) = drafts.into_iter().map(|draft| (draft.script, draft.attempts)).unzip();
+
+        self.siblings = siblings::with_scripts(&spec, scripts, known).into_iter().zip(attempts).collect();
+        Some(())
     }
 
-    /// Adds the episodes of as many of these points as fit into a run.
-    fn with_episodes(
+    /// Adds the episodes of as many of these points to the script of a test as fit into a run. Returns that script, and
+    /// those of its siblings.
+    fn drafts(
         &mut self,
-        id: TestId,
-        mut spec: TestSpec,
+        spec: &TestSpec,
+        palette: Palette<'_>,
         items: &[ItemId],
         known: &Knowledge,
         rng: &mut ChaCha8Rng,
-    ) -> TestSpec {
-        let length = known.length(&spec);
-        let palette = Palette { tempo: Tempo::Fast, ..known.palette(&spec) };
-
+    ) -> Vec<Draft> {
+        let mut draft = Draft { script: spec.script.clone(), attempts: Vec::new() };
         for item in items {
-            let mut episode = self.checklist.episode(*item, palette, rng);
-            if spec.script.is_empty() {
-                // A node that has stored nothing yet can lose nothing.
-                if let Trigger::Calm(wait) = &mut episode[0].when {
-                    *wait = Duration::from_secs(palette.scale.recovery().as_secs() + 1).max(*wait);
-                }
-            } else if palette.length(&spec.script) + palette.length(&episode) > length {
+            let before = rng.clone();
+            let script = self.continued(&draft.script, *item, palette, rng);
+
+            let episode = &script[draft.script.len()..];
+            if !draft.attempts.is_empty()
+                && palette.length(&draft.script) + palette.length(episode) > known.length(spec)
+            {
                 break;
             }
 
-            let first = spec.script.len();
-            spec.script.extend(episode);
-            self.begin_attempt(id, *item, first..spec.script.len());
+            let siblings = match known.space.world.has_snapshots() {
+                true => self.other_accidents(*item, &script, draft.script.len(), palette, &before),
+                false => Vec::new(),
+            };
+
+            draft.attempts.push(self.checklist.begin_attempt(*item, draft.script.len()..script.len()));
+            draft.script = script;
+            if !siblings.is_empty() {
+                return [draft].into_iter().chain(siblings).collect();
+            }
         }
-        spec
+        vec![draft]
     }
 
-    /// Adds the episode of a point that only the repetition of an earlier run is sure to reach.
-    fn after_earlier_run(
+    /// Returns a script with the episode of a point at its end.
+    fn continued(&self, script: &[Step], item: ItemId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut episode = self.checklist.episode(item, palette, rng);
+
+        // A node that has stored nothing yet can lose nothing.
+        if script.is_empty()
+            && let Trigger::Calm(wait) = &mut episode[0].when
+        {
+            *wait = Duration::from_secs(palette.scale.recovery().as_secs() + 1).max(*wait);
+        }
+        [script, &episode].concat()
+    }
+
+    /// Returns the scripts that have another accident while the last call of this one is held. Its last episode has begun
+    /// at the step `first`, and was drawn from `rng`.
+    fn other_accidents(
         &mut self,
-        id: TestId,
-        mut spec: TestSpec,
         item: ItemId,
-        known: &Knowledge,
-        rng: &mut ChaCha8Rng,
-    ) -> TestSpec {
-        let first = spec.script.len();
-        spec.script.extend(self.checklist.episode(item, known.palette(&spec), rng));
+        script: &[Step],
+        first: usize,
+        palette: Palette<'_>,
+        rng: &ChaCha8Rng,
+    ) -> Vec<Draft> {
+        let Some(call) = script.iter().rposition(|step| matches!(step.when, Trigger::File(_))) else {
+            return Vec::new();
+        };
 
-        self.begin_attempt(id, item, first..spec.script.len());
-        spec
-    }
+        let mut drafts = Vec::new();
+        for neighbour in self.checklist.neighbours(item, palette.scale.recovery()) {
+            let other = self.continued(&script[..first], neighbour, palette, &mut rng.clone());
 
-    fn begin_attempt(&mut self, id: TestId, item: ItemId, steps: std::ops::Range<usize>) {
-        self.attempts.entry(id).or_default().push(self.checklist.begin_attempt(item, steps));
+            if siblings::are_siblings(script, &other, call) {
+                let attempt = self.checklist.begin_attempt(neighbour, first..other.len());
+                drafts.push(Draft { script: other, attempts: vec![attempt] });
+            }
+        }
+        drafts
     }
 
     pub(in crate::explore) fn conclude(&mut self, id: TestId, run: Option<&Essence>) {
