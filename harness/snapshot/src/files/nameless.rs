@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::os::fd::AsFd;
 
 use anyhow::Result;
+use grudge_linux::attic;
+use nix::sys::stat::fstat;
 use rustix::fs::{MemfdFlags, OFlags, memfd_create};
 
 use super::content::Content;
@@ -23,7 +25,7 @@ struct Nameless {
     handle: File,
     /// The parts that were copied from mappings; none if it is the file itself.
     copied: Option<Vec<Range<u64>>>,
-    /// Absent until it is read, and for a folder.
+    /// Absent until it is read, and for a folder or a file with a name.
     content: Option<Content>,
 }
 
@@ -77,7 +79,10 @@ impl NamelessFiles {
     /// Saves the content of all, once none is added any more.
     pub(crate) fn read(&mut self, allowance: &Allowance) -> Result<()> {
         for file in &mut self.0 {
-            if file.handle.metadata()?.is_file() {
+            // One that still has a name somewhere is restored with its folder, or belongs to the machine.
+            let has_name = attic::without_attic(fstat(&file.handle)?).st_nlink > 0;
+
+            if !has_name && file.handle.metadata()?.is_file() {
                 file.content = Some(Content::read(&file.handle, allowance)?);
             }
         }

@@ -45,6 +45,10 @@ const DIFFERENCES: &str = "If `grudge test` runs it: a simulated program reaches
 /// # Errors
 /// The world cannot be made here, or the guest has ended without results. The message is then that of the guest.
 pub fn run(order: &Order) -> Result<Exit, Failure> {
+    if order.growth.is_some() {
+        snapshots::close_inherited_descriptors();
+    }
+
     let entered =
         if order.can_run_bare { sandbox::enter_if_possible() } else { sandbox::enter(Network::Own).map(drop) };
     entered.map_err(anyhow::Error::from)?;

@@ -12,6 +12,7 @@ use grudge_linux::simulation::BranchPoint;
 use grudge_testbed::console::exit::Exit;
 use grudge_testbed::console::interrupt;
 use grudge_world::{Snapshot, Storage, World};
+use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitStatus, waitpid};
@@ -79,6 +80,13 @@ impl Snapshots {
             }
         }
     }
+}
+
+/// Closes what the user's shell has left open, which a snapshot would take for a part of the world. It must be called
+/// before anything is opened.
+pub(super) fn close_inherited_descriptors() {
+    // SAFETY: nothing in this process owns a descriptor yet, beside the standard streams.
+    unsafe { libc::syscall(libc::SYS_close_range, libc::STDERR_FILENO + 1, u32::MAX, 0) };
 }
 
 /// An owner that has ended needs no more events, and takes its trunk with it.
