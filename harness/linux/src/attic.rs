@@ -61,6 +61,15 @@ impl Attic {
         path_of(&self.folder).join(inode.to_string())
     }
 
+    /// Turns the path that the kernel shows of a file beside it into one that leads there. Its mount may be out of reach.
+    fn path_to(&self, shown: &Path) -> io::Result<PathBuf> {
+        let own = path_of(&self.folder);
+        let own_shown = fs::read_link(&own)?;
+
+        let below = own_shown.parent().and_then(|top| shown.strip_prefix(top).ok());
+        Ok(own.join("..").join(below.ok_or(io::ErrorKind::NotFound)?))
+    }
+
     /// Lets the file or folder at a path come here when it is removed.
     pub fn keep(self: &Arc<Attic>, path: &Path) -> io::Result<()> {
         let handle = open_place(path)?;
@@ -86,7 +95,7 @@ impl Attic {
             let metadata = path.symlink_metadata()?;
 
             if !kept.get(&metadata.ino()).is_some_and(|files| files.iter().any(|it| it.attic.device == self.device)) {
-                if metadata.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) }?;
+                remove_any(&path)?;
             }
         }
         Ok(())
@@ -121,31 +130,29 @@ impl KeptFile {
         kept.get(&stat.st_ino)?.iter().find(|file| file.attic.device == stat.st_dev || is_in_overlay(file)).cloned()
     }
 
-    /// Returns the present path of a folder.
-    fn path_of_folder(&self) -> io::Result<PathBuf> {
+    /// Lets it change places with a new, empty one, which is removed instead. So mounts on it stay, and a folder could
+    /// have no second name anyway.
+    fn exchange(&self, stat: &FileStat) -> io::Result<Undo> {
         let own = path_of(&self.handle);
-        let name = fs::read_link(&own)?.file_name().ok_or(io::ErrorKind::NotFound)?.to_owned();
-        Ok(own.join("..").join(name))
-    }
-
-    /// A folder can have no second name. So an empty one changes places with a new one, which is removed instead.
-    fn exchange_folder(&self, stat: &FileStat) -> io::Result<Undo> {
-        if fs::read_dir(path_of(&self.handle))?.next().is_some() {
+        if is_folder(stat) && fs::read_dir(&own)?.next().is_some() {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
 
-        let place = self.attic.place_of(stat.st_ino);
-        fs::create_dir(&place)?;
-        lchown(&place, Some(stat.st_uid), Some(stat.st_gid))?;
+        let path = self.attic.path_to(&fs::read_link(own)?)?;
+        if path.symlink_metadata()?.ino() != stat.st_ino {
+            return Err(io::ErrorKind::NotFound.into());
+        }
 
-        let path = self.path_of_folder()?;
-        let parent = open_place(path.parent().expect("it has a name"))?;
-        let path = path_of(&parent).join(path.file_name().expect("it has a name"));
-        exchange(&path, &place).inspect_err(|_| drop(fs::remove_dir(&place)))?;
-        Ok(Undo::Exchange { place, path, _parent: parent })
+        let place = self.attic.place_of(stat.st_ino);
+        if is_folder(stat) { fs::create_dir(&place) } else { fs::File::create_new(&place).map(drop) }?;
+
+        let exchanged = lchown(&place, Some(stat.st_uid), Some(stat.st_gid)).and_then(|()| exchange(&path, &place));
+        exchanged.inspect_err(|_| drop(remove_any(&place)))?;
+        Ok(Undo::Exchange { place, path })
     }
 
-    fn link_file(&self, stat: &FileStat) -> io::Result<Undo> {
+    /// Gives it a further name. That also works below an overlay, which must not find another file there.
+    fn link(&self, stat: &FileStat) -> io::Result<Undo> {
         let place = self.attic.place_of(stat.st_ino);
         linkat(CWD, path_of(&self.handle), CWD, &place, AtFlags::SYMLINK_FOLLOW)?;
         Ok(Undo::Unlink(place))
@@ -155,20 +162,24 @@ impl KeptFile {
 /// What takes a file out of the attic again, since it was not removed after all.
 enum Undo {
     Unlink(PathBuf),
-    Exchange { place: PathBuf, path: PathBuf, _parent: OwnedFd },
+    Exchange { place: PathBuf, path: PathBuf },
 }
 
 impl Undo {
     fn apply(self) -> io::Result<()> {
         match self {
             Undo::Unlink(place) => fs::remove_file(place),
-            Undo::Exchange { place, path, _parent } => exchange(&path, &place).and_then(|()| fs::remove_dir(place)),
+            Undo::Exchange { place, path } => exchange(&path, &place).and_then(|()| remove_any(&place)),
         }
     }
 }
 
 fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+fn remove_any(path: &Path) -> io::Result<()> {
+    if path.symlink_metadata()?.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) }
 }
 
 fn is_folder(stat: &FileStat) -> bool {
@@ -181,7 +192,10 @@ fn is_folder(stat: &FileStat) -> bool {
 /// That of `remove`.
 pub fn removing<T, E>(stat: &FileStat, remove: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
     let Some(file) = KeptFile::described_by(stat) else { return remove() };
-    let undo = if is_folder(stat) { file.exchange_folder(stat) } else { file.link_file(stat) };
+
+    let has_one_name = is_folder(stat) || stat.st_nlink == 1;
+    let exchanged = (has_one_name && file.attic.device == stat.st_dev).then(|| file.exchange(stat).ok()).flatten();
+    let undo = exchanged.map_or_else(|| file.link(stat), Ok);
 
     remove().inspect_err(|_| drop(undo.and_then(Undo::apply)))
 }

@@ -56,7 +56,6 @@ struct Identity {
     network: u64,
     names: u64,
     ipc: u64,
-    users: u64,
     root: u64,
 }
 
@@ -68,7 +67,6 @@ impl Identity {
             network: inode("ns/net")?,
             names: inode("ns/uts")?,
             ipc: inode("ns/ipc")?,
-            users: inode("ns/user")?,
             root: inode("root")?,
         })
     }
@@ -89,8 +87,7 @@ impl Containers {
 
         let overlaps =
             |other: &Container| other.identity.mounts == identity.mounts || other.identity.ipc == identity.ipc;
-        let is_separate = !self.0.iter().any(overlaps) && identity.users == self.0[0].identity.users;
-        ensure!(is_separate, "it has a root or namespaces of its own within its container");
+        ensure!(!self.0.iter().any(overlaps), "it has a root or namespaces of its own within its container");
 
         let id = ContainerId(self.0.len());
         self.0.push(Container::examine(id, pid)?);

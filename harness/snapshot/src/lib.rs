@@ -224,16 +224,22 @@ impl Snapshot {
         ensure!(spawn()? == first, "the first process has not got its id back");
         pids::use_reserved()?;
 
-        let lender = Lender(self.processes.iter().map(|process| process.descriptors().end()).fold(1, u64::max));
+        let lender = Lender(self.processes.iter().map(|process| process.descriptors().end()).fold(1, u64::max) + 1);
         clear(Tracee(first), lender)?;
         family::create(&self.processes, &self.containers, lender)?;
 
         let descriptions = self.descriptions.create(&self.containers, &self.nameless)?;
         let credentials_of_tracer = Credentials::own()?;
-        let supplies =
-            Supplies { lender, descriptions: &descriptions, nameless: &self.nameless, filter, credentials_of_tracer };
+        let supplies = Supplies {
+            processes: &self.processes,
+            lender,
+            descriptions: &descriptions,
+            nameless: &self.nameless,
+            filter,
+            credentials_of_tracer,
+        };
 
-        for process in &self.processes {
+        for process in self.processes.iter().rev() {
             process.fill(&supplies).with_context(|| process.to_string())?;
         }
 

@@ -10,7 +10,8 @@ use crate::batch::Batch;
 /// The number that a process gets for a descriptor while it has no other but its [`Lender`].
 pub(crate) const FIRST_DESCRIPTOR: u64 = 0;
 
-/// The descriptor by which each new process refers to the tracer. Its number is above all that are to be restored.
+/// The descriptor by which each new process refers to the tracer. Its number is above all that are to be restored, and
+/// leaves one free.
 #[derive(Clone, Copy)]
 pub(crate) struct Lender(pub u64);
 

@@ -66,8 +66,9 @@ impl Table {
         self.0.last().map_or(0, |last| last.number as u64 + 1)
     }
 
-    /// Gives it to a process that has no descriptor but its lender, which it closes.
-    pub(crate) fn restore(&self, batch: &mut Batch, lender: Lender, descriptions: &NewDescriptions) {
+    /// Gives it to a process that has no descriptor but its lender.
+    /// Returns the lowest number that is free afterwards.
+    pub(crate) fn restore(&self, batch: &mut Batch, lender: Lender, descriptions: &NewDescriptions) -> u64 {
         let mut lowest_free = 0;
         for entry in &self.0 {
             let number = entry.number as u64;
@@ -81,12 +82,12 @@ impl Table {
             }
             batch.call(Sysno::fcntl, &[number, libc::F_SETFD as u64, entry.closes_on_exec.into()]);
         }
-        batch.call(Sysno::close, &[lender.0]);
 
         // Closing any descriptor of a file would have released these.
         for entry in &self.0 {
             entry.locks.iter().for_each(|lock| lock.take_in(batch, entry.number as u64));
         }
+        lowest_free
     }
 
     /// Restores the entries of the calling process, whose owners go on using them.

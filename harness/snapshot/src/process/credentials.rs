@@ -63,9 +63,9 @@ impl Credentials {
         Ok(Credentials::of(&Process::myself()?.status()?))
     }
 
-    /// Gives them to a thread that has those of the tracer.
-    pub(super) fn restore(&self, batch: &mut Batch, of_tracer: &Credentials) {
-        if self == of_tracer {
+    /// Gives them to a thread that has those of the tracer, together with these `SECBIT_*` (capabilities(7)).
+    pub(super) fn restore(&self, batch: &mut Batch, secure_bits: u64, of_tracer: &Credentials) {
+        if self == of_tracer && secure_bits == 0 {
             return;
         }
 
@@ -80,10 +80,14 @@ impl Credentials {
         }
 
         // Another user would lose all capabilities, before its own are set.
-        batch.control(libc::PR_SET_KEEPCAPS, &[1]);
-        self.group.set(batch, Sysno::setresgid, Sysno::setfsgid);
-        self.user.set(batch, Sysno::setresuid, Sysno::setfsuid);
-        batch.control(libc::PR_SET_KEEPCAPS, &[0]);
+        batch.control(libc::PR_SET_SECUREBITS, &[libc::SECBIT_NO_SETUID_FIXUP as u64]);
+        if self.group != of_tracer.group {
+            self.group.set(batch, Sysno::setresgid, Sysno::setfsgid);
+        }
+        if self.user != of_tracer.user {
+            self.user.set(batch, Sysno::setresuid, Sysno::setfsuid);
+        }
+        batch.control(libc::PR_SET_SECUREBITS, &[secure_bits]);
 
         let sets = [self.effective, self.permitted, self.inheritable];
         let header = batch.words(&[CAPABILITY_VERSION]);

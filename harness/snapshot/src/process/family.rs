@@ -2,17 +2,16 @@
 
 use std::fs::File;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use nix::libc;
 use nix::unistd::Pid;
 use syscalls::Sysno;
 
 use super::Process;
-use super::thread::Thread;
 use crate::batch::Batch;
 use crate::container::{ContainerId, Containers};
 use crate::loan::{FIRST_DESCRIPTOR, Lender};
-use crate::pids::LAST_PID;
+use crate::pids::{self, LAST_PID};
 
 /// The flags with which the C libraries and Go make threads.
 const THREAD_FLAGS: i32 = libc::CLONE_VM
@@ -47,13 +46,13 @@ pub(crate) fn create(processes: &[Process], containers: &Containers, lender: Len
     for (index, process) in processes.iter().enumerate().skip(1) {
         process.create(&processes[..index], containers, lender).with_context(|| process.to_string())?;
     }
-    processes.iter().try_for_each(|process| process.create_threads().with_context(|| process.to_string()))
+    Ok(())
 }
 
-/// Adds a call of clone3(2) that makes a thread or process with the ids of this one.
-fn clone_as(batch: &mut Batch, thread: &Thread, flags: i32, exit_signal: i32) {
-    let ids = batch.ids(thread.ids.iter().rev().map(|id| id.cast_unsigned()));
-    let words = [flags as u64, 0, 0, 0, exit_signal as u64, 0, 0, 0, ids, thread.ids.len() as u64];
+/// Adds a call of clone3(2) that makes a thread or process with these ids, unless there are none.
+fn clone_as(batch: &mut Batch, ids: &[i32], flags: i32, exit_signal: i32) {
+    let list = if ids.is_empty() { 0 } else { batch.ids(ids.iter().rev().map(|id| id.cast_unsigned())) };
+    let words = [flags as u64, 0, 0, 0, exit_signal as u64, 0, 0, 0, list, ids.len() as u64];
 
     let arguments = batch.words(&words);
     batch.call(Sysno::clone3, &[arguments, size_of_val(&words) as u64]);
@@ -98,15 +97,6 @@ impl Process {
             ensure!(self.container != ContainerId::OF_TRACER, "it has a PID namespace, but no mounts of its own");
             container.replace_proc(&mut batch);
         }
-
-        // Ids that are asked for do not move this counter.
-        let file = File::options().write(true).open(LAST_PID)?;
-        if let Some(last_pid) = &self.last_pid {
-            let text = batch.bytes(last_pid.as_bytes());
-            lender.lend(&mut batch, &file, |batch| {
-                batch.call(Sysno::pwrite64, &[FIRST_DESCRIPTOR, text, last_pid.len() as u64, 0]);
-            });
-        }
         batch.run(self.leader().tracee).map(drop)
     }
 
@@ -116,7 +106,7 @@ impl Process {
         let mut batch = Batch::default();
 
         if self.is_init() || self.relations.namespace == parent.relations.namespace {
-            clone_as(&mut batch, self.leader(), flags, self.relations.exit_signal);
+            clone_as(&mut batch, &self.leader().ids, flags, self.relations.exit_signal);
             batch.run(parent.leader().tracee)?;
         } else {
             // It was started in a container from outside.
@@ -125,19 +115,53 @@ impl Process {
             let outside = namespace_of(parent)?;
 
             lender.call_with(&mut batch, &inside, Sysno::setns);
-            clone_as(&mut batch, self.leader(), flags, self.relations.exit_signal);
+            clone_as(&mut batch, &self.leader().ids, flags, self.relations.exit_signal);
             lender.call_with(&mut batch, &outside, Sysno::setns);
             batch.run(parent.leader().tracee)?;
         }
         self.leader().tracee.wait().map(drop)
     }
 
-    fn create_threads(&self) -> Result<()> {
+    /// Makes its other threads. The first process of its PID namespace must not have been filled yet.
+    pub(super) fn create_threads(&self, all: &[Process], lender: Lender) -> Result<()> {
+        let others = &self.threads[1..];
         let mut batch = Batch::default();
-        self.settings.restore_first(&mut batch);
-        self.threads[1..].iter().for_each(|thread| clone_as(&mut batch, thread, THREAD_FLAGS, 0));
-        batch.run(self.leader().tracee)?;
 
-        self.threads[1..].iter().try_for_each(|thread| thread.tracee.wait().map(drop))
+        if self.user_namespace.is_none() {
+            others.iter().for_each(|thread| clone_as(&mut batch, &thread.ids, THREAD_FLAGS, 0));
+            batch.run(self.leader().tracee)?;
+            return others.iter().try_for_each(|thread| thread.tracee.wait().map(drop));
+        }
+
+        // From a namespace of users of its own, it may not ask for ids. So it gets the next ones.
+        for thread in others {
+            self.make_next(&thread.ids, all, lender)?;
+            clone_as(&mut batch, &[], THREAD_FLAGS, 0);
+            std::mem::take(&mut batch).run(self.leader().tracee)?;
+            thread.tracee.wait()?;
+        }
+        pids::use_reserved()
+    }
+
+    /// Lets the next thread of this process get these ids.
+    fn make_next(&self, ids: &[i32], all: &[Process], lender: Lender) -> Result<()> {
+        let [outside, inside] = ids else { bail!("it has a namespace of users outside of a container") };
+        let init = all.iter().find(|other| other.is_init() && other.relations.namespace == self.relations.namespace);
+
+        init.context("its container has no first process")?.set_last_pid(inside - 1, lender)?;
+        pids::set_last(outside - 1)
+    }
+
+    /// Lets the first process of a PID namespace set the last id that was given out there.
+    pub(super) fn set_last_pid(&self, pid: i32, lender: Lender) -> Result<()> {
+        let file = File::options().write(true).open(LAST_PID)?;
+        let text = pid.to_string();
+
+        let mut batch = Batch::default();
+        let address = batch.bytes(text.as_bytes());
+        lender.lend(&mut batch, &file, |batch| {
+            batch.call(Sysno::write, &[FIRST_DESCRIPTOR, address, text.len() as u64]);
+        });
+        batch.run(self.leader().tracee).map(drop)
     }
 }

@@ -6,7 +6,7 @@ mod settings;
 mod thread;
 
 use std::fmt;
-use std::fs;
+use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
@@ -43,11 +43,14 @@ pub(crate) struct Process {
     pending_signals: Vec<SignalInfo>,
     settings: Settings,
     /// The last id that its PID namespace has given out, if it is the first process there.
-    last_pid: Option<String>,
+    last_pid: Option<i32>,
+    /// Present unless it is that of the tracer. Without root, a process can have another user only in this way.
+    user_namespace: Option<File>,
 }
 
 /// What all processes of one restore get their state from.
 pub(crate) struct Supplies<'a> {
+    pub processes: &'a [Process],
     pub lender: Lender,
     pub descriptions: &'a NewDescriptions,
     pub nameless: &'a NamelessFiles,
@@ -81,7 +84,10 @@ impl Process {
         let namespace = inode_of("pid")?;
         ensure!(inode_of("pid_for_children").ok() == Some(namespace), "it is about to start a container");
 
+        let has_own_users = inode_of("user")? != fs::metadata("/proc/self/ns/user")?.ino();
+
         Ok(Process {
+            user_namespace: has_own_users.then(|| File::open(format!("/proc/{pid}/ns/user"))).transpose()?,
             container: container.id(),
             relations: Relations {
                 parent: Pid::from_raw(stat.ppid),
@@ -128,24 +134,47 @@ impl Process {
         Ok(())
     }
 
-    /// Fills a process that was [made](family::create), and leaves its threads at their stops.
+    /// Fills a process that was [made](family::create), and leaves its threads at their stops. Younger ones come first.
     pub(crate) fn fill(&self, supplies: &Supplies<'_>) -> Result<()> {
-        let leader = self.leader();
-        let own_id = leader.own_id();
+        self.restore_while_alone(supplies)?;
+        self.create_threads(supplies.processes, supplies.lender)?;
+        self.restore_threads(supplies)
+    }
+
+    /// Restores what its threads share, and what takes the rights of the tracer.
+    fn restore_while_alone(&self, supplies: &Supplies<'_>) -> Result<()> {
+        let Supplies { lender, descriptions, nameless, .. } = *supplies;
+        let leader = self.leader().tracee;
+        self.last_pid.iter().try_for_each(|pid| self.set_last_pid(*pid, lender))?;
 
         // The kernel replaces the program of a process only while that has no mapping of the old one.
         let mut batch = Batch::default();
         let working_folder = batch.path(&self.working_folder);
         batch.call(Sysno::chdir, &[working_folder]);
         self.layout.restore(&mut batch, &self.settings);
-        batch.run(leader.tracee)?;
+        self.settings.restore_first(&mut batch);
+        batch.run(leader)?;
 
-        self.memory.restore(leader.tracee, supplies.lender, supplies.nameless)?;
+        self.memory.restore(leader, lender, nameless)?;
 
         let mut batch = Batch::default();
-        self.descriptors.restore(&mut batch, supplies.lender, supplies.descriptions);
+        let free = self.descriptors.restore(&mut batch, lender, descriptions);
+        if let Some(namespace) = &self.user_namespace {
+            lender.give(&mut batch, namespace);
+            batch.call(Sysno::setns, &[free]);
+            batch.call(Sysno::close, &[free]);
+        }
 
-        // The filter comes last, since it makes most calls stop.
+        batch.call(Sysno::close, &[lender.0]);
+        batch.run(leader).map(drop)
+    }
+
+    fn restore_threads(&self, supplies: &Supplies<'_>) -> Result<()> {
+        let leader = self.leader();
+        let own_id = leader.own_id();
+
+        // The filter comes late, since it makes most calls stop.
+        let mut batch = Batch::default();
         self.settings.restore(&mut batch);
         install_filter(&mut batch, supplies.filter);
         batch.run(leader.tracee)?;

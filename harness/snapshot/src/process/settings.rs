@@ -179,7 +179,7 @@ impl SignalAction {
 }
 
 /// Asks a process with a workspace for the last id of its PID namespace.
-pub(super) fn last_pid_for(tracee: Tracee) -> Result<String> {
+pub(super) fn last_pid_for(tracee: Tracee) -> Result<i32> {
     let mut batch = Batch::default();
     let path = batch.path(LAST_PID);
     let opened = batch.call(Sysno::open, &[path, libc::O_RDONLY as u64]);
@@ -190,5 +190,5 @@ pub(super) fn last_pid_for(tracee: Tracee) -> Result<String> {
     batch.call(Sysno::read, &[descriptor, text, size_of::<u64>() as u64]);
 
     let [text] = batch.run(tracee)?.words(text);
-    Ok(str::from_utf8(&text.to_ne_bytes())?.trim_end_matches(['\0', '\n']).to_owned())
+    Ok(str::from_utf8(&text.to_ne_bytes())?.trim_end_matches(['\0', '\n']).parse()?)
 }

@@ -47,6 +47,7 @@ struct Settings {
     /// The address and the length of its list of robust futexes.
     robust_list: [u64; 2],
     name: [u64; 2],
+    secure_bits: u64,
     traps_cpuid: bool,
 }
 
@@ -104,6 +105,7 @@ impl Thread {
         batch.control(libc::PR_GET_TID_ADDRESS, &[clear_on_exit]);
         batch.call(Sysno::get_robust_list, &[0, robust_list, robust_list + 8]);
         batch.control(libc::PR_GET_NAME, &[name]);
+        let secure_bits = batch.control(libc::PR_GET_SECUREBITS, &[]);
         let has_cpuid = batch.attempt(Sysno::arch_prctl, &[ARCH_GET_CPUID]);
 
         let answers = batch.run(self.tracee)?;
@@ -112,6 +114,7 @@ impl Thread {
             clear_on_exit: answers.words::<1>(clear_on_exit)[0],
             robust_list: answers.words(robust_list),
             name: answers.words(name),
+            secure_bits: answers.raw(secure_bits),
             traps_cpuid: answers.result(has_cpuid) == Some(0),
         };
         Ok(())
@@ -119,8 +122,14 @@ impl Thread {
 
     /// Adds the calls by which a new thread becomes this one, but for its registers. `process` is the id of that.
     pub(super) fn restore_settings(&self, batch: &mut Batch, process: u64, of_tracer: &Credentials) {
-        let Settings { signal_stack: [start, flags, length], clear_on_exit, robust_list, name, traps_cpuid } =
-            self.settings;
+        let Settings {
+            signal_stack: [start, flags, length],
+            clear_on_exit,
+            robust_list,
+            name,
+            secure_bits,
+            traps_cpuid,
+        } = self.settings;
 
         // The kernel works out by itself whether the thread is on that stack.
         let signal_stack = batch.words(&[start, flags & !(libc::SS_ONSTACK as u64), length]);
@@ -138,7 +147,7 @@ impl Thread {
             let address = batch.bytes(info);
             batch.call(Sysno::rt_tgsigqueueinfo, &[process, self.own_id(), number_of(info) as u64, address]);
         }
-        self.credentials.restore(batch, of_tracer);
+        self.credentials.restore(batch, secure_bits, of_tracer);
     }
 
     /// Gives it its registers at its stop. It stands at the end of a batch, where the filter has stopped it.
