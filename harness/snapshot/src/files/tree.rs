@@ -192,3 +192,93 @@ impl Entry {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{FileExt, PermissionsExt};
+
+    use super::*;
+    use crate::files::open_place;
+
+    /// A folder with some files, and its snapshot.
+    struct Saved {
+        folder: tempfile::TempDir,
+        tree: Tree,
+    }
+
+    impl Saved {
+        fn new() -> Saved {
+            let folder = tempfile::tempdir().unwrap();
+            fs::create_dir_all(folder.path().join("data/empty")).unwrap();
+            fs::write(folder.path().join("data/log"), "first").unwrap();
+            symlink("log", folder.path().join("data/link")).unwrap();
+
+            let tree = Tree::read(open_place(folder.path()).unwrap(), true, &Allowance::of(1 << 20)).unwrap();
+            Saved { folder, tree }
+        }
+
+        fn path(&self, name: &str) -> PathBuf {
+            self.folder.path().join(name)
+        }
+
+        fn inodes(&self) -> [u64; 4] {
+            ["data", "data/empty", "data/log", "data/link"]
+                .map(|name| self.path(name).symlink_metadata().unwrap().ino())
+        }
+    }
+
+    #[test]
+    fn removed_files_and_folders_come_back_as_the_same_ones_each_time() {
+        let mut saved = Saved::new();
+        let before = saved.inodes();
+
+        for _ in 0..2 {
+            remove(&saved.path("data")).unwrap();
+            fs::create_dir_all(saved.path("data/log/new")).unwrap();
+
+            saved.tree.restore().unwrap();
+            assert_eq!(saved.inodes(), before);
+            assert_eq!(fs::read_to_string(saved.path("data/link")).unwrap(), "first");
+        }
+    }
+
+    #[test]
+    fn a_folder_that_was_moved_into_a_new_one_comes_back() {
+        let mut saved = Saved::new();
+        let before = saved.inodes();
+
+        fs::create_dir(saved.path("old")).unwrap();
+        fs::rename(saved.path("data"), saved.path("old/data")).unwrap();
+
+        saved.tree.restore().unwrap();
+        assert_eq!(saved.inodes(), before);
+        assert!(!saved.path("old").exists());
+    }
+
+    #[test]
+    fn a_file_gets_its_content_and_its_mode_back() {
+        let mut saved = Saved::new();
+        let log = File::options().write(true).open(saved.path("data/log")).unwrap();
+        let mode = log.metadata().unwrap().mode();
+        saved.tree.restore().unwrap();
+
+        log.write_all_at(b"later", 2).unwrap();
+        log.set_permissions(fs::Permissions::from_mode(0o700)).unwrap();
+
+        saved.tree.restore().unwrap();
+        assert_eq!(fs::read_to_string(saved.path("data/log")).unwrap(), "first");
+        assert_eq!(log.metadata().unwrap().mode(), mode);
+    }
+
+    #[test]
+    fn a_file_beyond_the_allowance_is_refused_but_its_holes_do_not_count() {
+        let folder = tempfile::tempdir().unwrap();
+        let read = || Tree::read(open_place(folder.path()).unwrap(), false, &Allowance::of(1 << 20));
+
+        File::create(folder.path().join("sparse")).unwrap().set_len(1 << 30).unwrap();
+        assert!(read().is_ok());
+
+        fs::write(folder.path().join("full"), vec![1; 2 << 20]).unwrap();
+        assert!(read().is_err());
+    }
+}

@@ -91,3 +91,51 @@ impl TestSpec {
         Some(Past { start, run: Some(run) })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::tests::example;
+
+    const KILL: &str = "when.calm = '1s'\nfault = 'kill:one'\nhold = '1s'";
+    const PAUSE: &str = "when.calm = '1s'\nfault = 'pause:one'\nhold = '2s'";
+    const LATER_KILL: &str = "when.calm = '2s'\nfault = 'kill:one'\nhold = '1s'";
+
+    fn with_script(steps: &[&str]) -> TestSpec {
+        let script = steps.iter().map(|step| toml::from_str(step).expect(step)).collect();
+        TestSpec { faults: Vec::new(), script, ..example() }
+    }
+
+    fn last_shared_step(one: &[&str], other: &[&str]) -> Option<usize> {
+        with_script(one).last_shared_step(&with_script(other))
+    }
+
+    #[test]
+    fn tests_share_their_start_whatever_they_do_afterwards() {
+        let first = TestSpec { start_seed: Some(1), ..example() };
+        let other = TestSpec { seed: 99, workload: "lock".to_owned(), start_seed: Some(1), ..with_script(&[KILL]) };
+        let start = |spec: &TestSpec| spec.past(BranchPoint::Start);
+
+        assert_eq!(start(&first), start(&other));
+        assert_ne!(start(&first), start(&TestSpec { start_seed: Some(2), ..first.clone() }));
+        assert_ne!(start(&first), start(&TestSpec { record_files: true, ..first.clone() }));
+    }
+
+    #[test]
+    fn a_step_is_shared_if_only_its_fault_differs_and_not_its_trigger() {
+        assert_eq!(last_shared_step(&[KILL, KILL, KILL], &[KILL, PAUSE]), Some(1));
+        assert_eq!(last_shared_step(&[KILL, KILL], &[KILL, LATER_KILL]), Some(0));
+        assert_eq!(last_shared_step(&[KILL], &[LATER_KILL]), None);
+    }
+
+    #[test]
+    fn no_step_is_shared_before_one_that_may_overtake_it() {
+        assert_eq!(last_shared_step(&[KILL, "when.at = '500ms'\nfault = 'pause:one'"], &[KILL]), None);
+    }
+
+    #[test]
+    fn no_step_is_shared_with_another_load() {
+        let test = with_script(&[KILL]);
+        assert_eq!(test.last_shared_step(&TestSpec { rate: Some(1.0), ..test.clone() }), None);
+    }
+}

@@ -4,6 +4,7 @@
 mod command;
 mod files;
 mod search;
+mod snapshots;
 mod suites;
 
 use std::fs;

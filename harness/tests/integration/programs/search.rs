@@ -16,7 +16,7 @@ const BRIEF: &str = "--runs 1 --time 4s";
 const CRASH_POINTS: &str = "--sources crash-points";
 
 impl Checkout {
-    fn with_server(source: &str, mode: &str) -> Option<Checkout> {
+    pub(super) fn with_server(source: &str, mode: &str) -> Option<Checkout> {
         let checkout = Checkout::new(mode)?;
         checkout.write("server.py", source);
         Some(checkout)

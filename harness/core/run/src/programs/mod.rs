@@ -177,7 +177,8 @@ fn audit(branch: &FinishedRun, study: Study, stop: &Stop) -> Result<(), Failure>
     let again = Repetition::in_temporary_folder(&branch.folder, spec)?;
     let report = again.run(|order| order.with(study))?;
 
-    match again.difference(&report) {
+    let recorded = branch.results.environment.world.as_ref();
+    match first_difference(recorded, &report) {
         _ if stop.requested() || interrupt::requested() => {}
         Some(difference) => tracing::warn!("a branch differs from its plain run: {difference}\n{}", spec.to_toml()?),
         None => tracing::info!("a branch has the digest of its plain run, {}", report.record.digest),
@@ -435,17 +436,22 @@ impl<'a> Repetition<'a> {
 
 /// Compares a run with the first one, each of which has a folder.
 fn difference(first: &Path, recorded: Option<&WorldRecord>, second: &Path, report: &Report) -> Option<String> {
-    let point = match (&report.divergence, recorded) {
-        (Some(point), _) => format!("two runs first differ at {point}"),
-        (None, Some(recorded)) if recorded.digest != report.record.digest => {
-            "two runs have different digests".to_owned()
-        }
-        (None, _) => return None,
-    };
+    let point = first_difference(recorded, report)?;
 
     let read = |folder: &Path| fs::read_to_string(folder.join(WORLD).join(INPUTS)).unwrap_or_default();
     let reason = inputs::changes(&read(first), &read(second)).unwrap_or_else(|| other_reason(&report.record));
     Some(format!("{point}; {reason}"))
+}
+
+/// Names the point at which a run has left the recorded one, if it has.
+fn first_difference(recorded: Option<&WorldRecord>, report: &Report) -> Option<String> {
+    match (&report.divergence, recorded) {
+        (Some(point), _) => Some(format!("two runs first differ at {point}")),
+        (None, Some(recorded)) if recorded.digest != report.record.digest => {
+            Some("two runs have different digests".to_owned())
+        }
+        (None, _) => None,
+    }
 }
 
 fn other_reason(record: &WorldRecord) -> String {
