@@ -51,9 +51,9 @@ enum State {
     /// It has this inode as its peer, which may have been closed. The names of both are not restored.
     Connected(u64),
     Bound {
-        address: SockAddr,
+        address: Box<SockAddr>,
         /// Absent for a name that is abstract.
-        file: Option<Metadata>,
+        file: Option<Box<Metadata>>,
         /// Present if it listens.
         backlog: Option<u32>,
     },
@@ -90,7 +90,7 @@ impl SavedSocket {
                 };
 
                 ensure!(file.iter().all(|it| it.file_type().is_socket()), "the file of a Unix socket was replaced");
-                State::Bound { address, file, backlog: listed.backlog }
+                State::Bound { address: Box::new(address), file: file.map(Box::new), backlog: listed.backlog }
             }
         };
 
@@ -118,7 +118,7 @@ impl SavedSocket {
             }
             State::Bound { address, file, backlog } => {
                 let socket = Socket::new(Domain::UNIX, self.kind, None)?;
-                bind(&socket, address, file.as_ref())?;
+                bind(&socket, address, file.as_deref())?;
 
                 backlog.iter().try_for_each(|backlog| socket.listen(backlog.cast_signed()))?;
                 Ok((socket, None))

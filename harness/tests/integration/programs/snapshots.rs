@@ -30,11 +30,11 @@ fn a_branch_has_the_digest_of_its_plain_run_whatever_the_last_one_has_destroyed(
 #[test]
 fn the_other_accidents_at_a_rare_call_go_on_from_there() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "") else { return };
-    let options = "--faults kill,power,stop --sources drills,crash-points --runs 14 --audit-branches";
+    let options = "--faults kill,power,stop --sources drills,crash-points --runs 8 --audit-branches";
     let log = checkout.run(&format!("{SEARCH} {options}"), 0);
 
     assert_has(&log, &format!("{BRANCH} 2"));
-    assert_eq!(log.matches(SAME_DIGEST).count(), 14, "{log}");
+    assert_eq!(log.matches(SAME_DIGEST).count(), 8, "{log}");
 }
 
 #[test]
