@@ -75,6 +75,12 @@ fn run(lines: &str, options: &str, code: i32) -> Option<tempfile::TempDir> {
 
 /// Does the same with `test` or `sim`.
 fn run_by(verb: &str, lines: &str, options: &str, code: i32) -> Option<tempfile::TempDir> {
+    let options = format!("--time 2s --fault-gap 700ms --fault-hold 200ms --seed 1 {options}");
+    run_and_print(verb, lines, &options, code).map(|(folder, _)| folder)
+}
+
+/// Runs any command on the image, and also returns what it has printed.
+fn run_and_print(verb: &str, lines: &str, options: &str, code: i32) -> Option<(tempfile::TempDir, String)> {
     let _turn = turn("an image").filter(|_| is_installed("redis"))?;
     let folder = tempfile::tempdir().expect("a temporary folder");
     write_images(&folder.path().join("db.tar"));
@@ -85,11 +91,11 @@ fn run_by(verb: &str, lines: &str, options: &str, code: i32) -> Option<tempfile:
     );
     fs::write(folder.path().join("db.toml"), system).expect("a temporary file");
 
-    let line = format!("{verb} db.toml --time 2s --fault-gap 700ms --fault-hold 200ms --seed 1 {options}");
+    let line = format!("{verb} db.toml {options}");
     let output =
         command(folder.path(), &line).env("GRUDGE_CACHE", folder.path().join("cache")).output().expect("it runs");
     assert_eq!(output.status.code(), Some(code), "{line}\n{}", printed(&output));
-    Some(folder)
+    Some((folder, printed(&output)))
 }
 
 #[test]
@@ -108,6 +114,16 @@ fn a_volume_loses_what_was_not_synced() {
 fn a_simulated_volume_loses_only_what_was_not_synced() {
     run_by("sim", "", "--faults power --rate 200", 0);
     run_by("sim", "args = ['--appendfsync', 'no']", "--faults power --rate 200", 1);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_search_of_an_image_goes_on_from_snapshots() {
+    let search = "--programs --workload register --faults power --sources episodes --time 3s --rate 20 --seed 1";
+    let options = format!("{search} --runs 2 --jobs 1 --audit-branches -v");
+    let Some((_, log)) = run_and_print("explore", "", &options, 0) else { return };
+
+    assert_eq!(log.matches("a branch has the digest of its plain run").count(), 2, "{log}");
 }
 
 #[test]

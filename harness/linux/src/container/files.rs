@@ -198,7 +198,7 @@ impl Root<'_> {
 
     /// Mounts an overlay of a folder, whose upper layer lies in `store`.
     fn overlay(&self, folder: &Path, store: &Path) -> io::Result<()> {
-        overlay(folder, &Layer::of(folder, store), &self.inside(folder))
+        overlay(folder, &Layer::of(folder, store), &self.inside(folder), self.machine)
     }
 
     /// Covers a folder by one in memory, and adds its present entries one by one.
@@ -231,9 +231,9 @@ impl Root<'_> {
 }
 
 /// Mounts an overlay of a folder at a place.
-pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path) -> io::Result<()> {
+pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path, machine: &Machine) -> io::Result<()> {
     make_like(&layer.upper, folder)?;
-    let work = if simulation::is_inside() { unused_subfolder(&layer.work) } else { layer.work.clone() };
+    let work = if machine.allows_snapshots { unused_subfolder(&layer.work) } else { layer.work.clone() };
     fs::create_dir_all(&work)?;
 
     // Descriptors stand for the folders, since colons and commas in a name would end an option.
@@ -246,7 +246,7 @@ pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path) -> io::Result<
     // Only root may have folders of the lower layer renamed.
     options += if sandbox::has_all_users() { ",redirect_dir=on" } else { ",userxattr" };
     // Folders keep their inodes also when the overlay has to forget them for a snapshot.
-    options += if simulation::is_inside() { ",xino=on" } else { "" };
+    options += if machine.allows_snapshots { ",xino=on" } else { "" };
     Ok(mount(Some("overlay"), place, Some("overlay"), MsFlags::empty(), Some(options.as_str()))?)
 }
 

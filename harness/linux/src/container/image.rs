@@ -93,7 +93,7 @@ impl Image {
         let run = Path::new("/run");
         let lower = rooted::resolve(&self.root, run)?;
         if lower.is_dir() {
-            files::overlay(&lower, &Layer::of(run, &machine.memory()), &root.point(&lower, run)?)?;
+            files::overlay(&lower, &Layer::of(run, &machine.memory()), &root.point(&lower, run)?, machine)?;
         }
 
         for folder in OF_KERNEL.map(Path::new) {
@@ -186,7 +186,7 @@ fn overlay_with_changes(
     place: &Path,
     machine: &Machine,
 ) -> io::Result<()> {
-    let mount = |store: &Path| files::overlay(folder, &layer_in(store), place);
+    let mount = |store: &Path| files::overlay(folder, &layer_in(store), place, machine);
     if machine.has_disk_layer && mount(&machine.disk().join(MACHINE_FOLDER)).is_ok() {
         return Ok(());
     }

@@ -17,7 +17,7 @@ use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
 
 use super::logs::LogFiles;
 use super::user::User;
-use super::{Container, Ended, GivenFile, InitReport, Launch, files, is_crash_signal, privileges};
+use super::{Container, Ended, GivenFile, InitReport, Launch, Machine, files, is_crash_signal, privileges};
 use crate::inheritance;
 use crate::sandbox::{kill_descendants, mount_proc};
 use crate::simulation::{self, Request};
@@ -145,11 +145,11 @@ fn create_container(launch: &Launch) -> io::Result<()> {
 
     // A simulated node has no use for interfaces, but abstract Unix sockets must not connect it with others.
     if launch.simulated_node.is_some() {
-        simulation::enter();
         unshare(CloneFlags::CLONE_NEWNET)?;
     }
 
     if let Some(machine) = &launch.machine {
+        let machine = &Machine { allows_snapshots: launch.simulated_node.is_some(), ..machine.clone() };
         machine.name.iter().try_for_each(sethostname)?;
         match &launch.image {
             Some(image) => image.set_up(machine)?,

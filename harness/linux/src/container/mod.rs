@@ -110,6 +110,9 @@ pub struct Machine {
     pub hosts: Option<PathBuf>,
     /// Set if the node's files lie on the disk layer.
     pub has_disk_layer: bool,
+    /// Set if its mounts have to outlast a snapshot. The container's init sets it for a simulated node.
+    #[serde(skip)]
+    pub allows_snapshots: bool,
     /// Paths in the project of the node's system. A loss of power does not empty that, wherever it lies.
     pub project: Vec<PathBuf>,
 }

@@ -40,6 +40,7 @@ impl Scratch {
             scratch,
             hosts: None,
             has_disk_layer: false,
+            allows_snapshots: false,
             project: Vec::new(),
         })
     }

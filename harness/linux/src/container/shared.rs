@@ -44,7 +44,8 @@ impl SharedMount {
 
             Some(folder) => {
                 fs::create_dir_all(&place)?;
-                files::overlay(folder, &Layer::of(&whole, &machine.scratch.with_file_name("shared-changes")), &place)
+                let layer = Layer::of(&whole, &machine.scratch.with_file_name("shared-changes"));
+                files::overlay(folder, &layer, &place, machine)
             }
 
             // A job may yet create this part of a volume, also as a file.

@@ -1,16 +1,20 @@
 //! The memory of a process: its mappings, and the pages that it has written.
 
+mod origin;
 pub(crate) mod pages;
 mod regions;
 pub(crate) mod system_v;
 
+use std::fs;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use nix::libc;
 use nix::unistd::Pid;
+pub(crate) use origin::Origin;
 use pages::{Pages, Reader, is_zero};
 use regions::{END_OF_MEMORY, Region};
 use rustix::fs::OFlags;
@@ -20,6 +24,7 @@ use crate::allowance::Allowance;
 use crate::batch::{Batch, WORKSPACE};
 use crate::container::{Container, ContainerId};
 use crate::files::nameless::{NamelessFiles, NamelessId};
+use crate::files::{FileId, path_of};
 use crate::loan::{FIRST_DESCRIPTOR, Lender};
 use crate::tracee::Tracee;
 
@@ -53,7 +58,7 @@ struct Mapping {
 enum Backing {
     Zeros,
     /// The file at the path of its region.
-    File,
+    File(Origin),
     Nameless(NamelessId),
     SystemV,
 }
@@ -61,6 +66,7 @@ enum Backing {
 /// Reads the memory of one process.
 struct Saver<'a> {
     reader: Reader,
+    origin: Origin,
     container: &'a Container,
     nameless: &'a mut NamelessFiles,
     allowance: &'a Allowance,
@@ -73,7 +79,7 @@ impl Saver<'_> {
         let is_beside = region.addresses.end <= WORKSPACE.start || region.addresses.start >= WORKSPACE.end;
         ensure!(is_beside, "it has memory at {:#x}, which a snapshot needs", WORKSPACE.start);
 
-        let Some(backing) = self.backing_of(&region)? else {
+        let Some(backing) = self.backing_of(&mut region)? else {
             // Java removes the libraries that it has unpacked, once they are loaded.
             self.save(region.addresses.clone(), Backing::Zeros)?;
             region.has_own_pages = true;
@@ -91,7 +97,7 @@ impl Saver<'_> {
     }
 
     /// Returns none for a private mapping of a file that is gone.
-    fn backing_of(&mut self, region: &Region) -> Result<Option<Backing>> {
+    fn backing_of(&mut self, region: &mut Region) -> Result<Option<Backing>> {
         let name = region.path.as_os_str().as_bytes();
 
         // The kernel's own vDSO is hidden from the programs of a world, and so becomes memory that nobody uses.
@@ -104,14 +110,33 @@ impl Saver<'_> {
             ensure!(is_whole, "it has a part of a segment of System V, or one of the machine");
             return Ok(Some(Backing::SystemV));
         }
+        if self.origin == Origin::Tracer && !region.is_shared && region.path.exists() {
+            return Ok(Some(Backing::File(Origin::Tracer)));
+        }
         if self.container.open(&region.path, OFlags::PATH).is_ok() {
-            return Ok(Some(Backing::File));
+            return Ok(Some(Backing::File(Origin::Container)));
+        }
+        if let Some(other) = self.other_name_of(region) {
+            region.path = other;
+            return Ok(Some(Backing::File(Origin::Container)));
         }
 
         match self.nameless.opened(region.file) {
             None if region.is_shared => Ok(Some(Backing::Nameless(self.copy_shared(region)?))),
             opened => Ok(opened.map(Backing::Nameless)),
         }
+    }
+
+    /// Looks for a file beside the removed name under which it was mapped. glibc's sem_open(3) leaves one there.
+    fn other_name_of(&self, region: &Region) -> Option<PathBuf> {
+        let parent = region.path.parent()?;
+        let folder = self.container.open(parent, OFlags::PATH).ok()?;
+
+        let is_same = |entry: &fs::DirEntry| {
+            entry.metadata().is_ok_and(|it| FileId { device: it.dev(), inode: it.ino() } == region.file)
+        };
+        let found = fs::read_dir(path_of(&folder)).ok()?.flatten().find(is_same)?;
+        Some(parent.join(found.file_name()))
     }
 
     fn save(&mut self, addresses: Range<u64>, backing: Backing) -> Result<()> {
@@ -141,11 +166,13 @@ impl Saver<'_> {
 impl Memory {
     pub(crate) fn read(
         pid: Pid,
+        origin: Origin,
         container: &Container,
         nameless: &mut NamelessFiles,
         allowance: &Allowance,
     ) -> Result<Memory> {
-        let mut saver = Saver { reader: Reader::of(pid)?, container, nameless, allowance, pages: Pages::default() };
+        let mut saver =
+            Saver { reader: Reader::of(pid)?, origin, container, nameless, allowance, pages: Pages::default() };
         let mappings = Region::all_of(pid)?.into_iter().map(|region| saver.add(region)).collect::<Result<_>>()?;
         Ok(Memory { mappings, pages: saver.pages })
     }
@@ -166,6 +193,7 @@ impl Memory {
     /// Gives it to a process whose memory was cleared, and that has its keys of pkeys(7).
     pub(crate) fn restore(&self, tracee: Tracee, lender: Lender, nameless: &NamelessFiles) -> Result<()> {
         let mut batch = Batch::default();
+        let mut lent = Vec::new();
         for same_file in self.mappings.chunk_by(Mapping::has_file_of) {
             let map_all = |batch: &mut Batch| same_file.iter().for_each(|mapping| mapping.map(batch));
             let Mapping { region, backing } = &same_file[0];
@@ -173,10 +201,9 @@ impl Memory {
             match backing {
                 Backing::Zeros | Backing::SystemV => map_all(&mut batch),
                 Backing::Nameless(id) => lender.lend(&mut batch, nameless.handle(*id), map_all),
-                Backing::File => {
+                Backing::File(origin) => {
                     let access = if region.may_write_file() { libc::O_RDWR } else { libc::O_RDONLY };
-                    let path = batch.path(&region.path);
-                    batch.call(Sysno::open, &[path, access as u64]);
+                    lent.extend(origin.open(&mut batch, lender, &region.path, access)?);
                     map_all(&mut batch);
                     batch.call(Sysno::close, &[FIRST_DESCRIPTOR]);
                 }
@@ -225,7 +252,7 @@ impl Mapping {
 
         match self.backing {
             Backing::Zeros => map(flags | libc::MAP_ANONYMOUS, 0),
-            Backing::File | Backing::Nameless(_) => map(flags, region.offset),
+            Backing::File(_) | Backing::Nameless(_) => map(flags, region.offset),
             Backing::SystemV => {
                 let access = if region.may_write_file() { 0 } else { libc::SHM_RDONLY };
                 batch.call(Sysno::shmat, &[region.file.inode, start, access as u64])

@@ -26,8 +26,8 @@ use crate::container::{Container, ContainerId};
 use crate::descriptors::NewDescriptions;
 use crate::descriptors::table::Table;
 use crate::files::nameless::NamelessFiles;
-use crate::loan::Lender;
-use crate::memory::Memory;
+use crate::loan::{FIRST_DESCRIPTOR, Lender};
+use crate::memory::{Memory, Origin};
 use crate::tracee::{Queue, SignalInfo};
 
 pub(crate) struct Process {
@@ -37,6 +37,7 @@ pub(crate) struct Process {
     /// The first is its leader.
     threads: Vec<Thread>,
     memory: Memory,
+    origin: Origin,
     layout: Layout,
     descriptors: Table,
     working_folder: PathBuf,
@@ -76,8 +77,11 @@ impl Process {
 
         let working_folder = process.cwd()?;
         let program = process.exe()?;
-        for path in [&working_folder, &program] {
-            container.open(path, OFlags::PATH).context("its program or its working folder has been removed")?;
+        let origin = Origin::of(pid, container)?;
+
+        container.open(&working_folder, OFlags::PATH).context("its working folder has been removed")?;
+        if origin == Origin::Container {
+            container.open(&program, OFlags::PATH).context("its program has been removed")?;
         }
 
         let inode_of = |name: &str| fs::metadata(format!("/proc/{pid}/ns/{name}")).map(|metadata| metadata.ino());
@@ -99,7 +103,8 @@ impl Process {
             },
             pending_signals: thread::pending_signals(threads[0].tracee, Queue::OfProcess)?,
             threads,
-            memory: Memory::read(pid, container, nameless, allowance)?,
+            memory: Memory::read(pid, origin, container, nameless, allowance)?,
+            origin,
             layout: Layout::of(&stat, program)?,
             descriptors,
             working_folder,
@@ -151,7 +156,9 @@ impl Process {
         let mut batch = Batch::default();
         let working_folder = batch.path(&self.working_folder);
         batch.call(Sysno::chdir, &[working_folder]);
+        let _program = self.origin.open(&mut batch, lender, &self.layout.program, libc::O_RDONLY)?;
         self.layout.restore(&mut batch, &self.settings);
+        batch.call(Sysno::close, &[FIRST_DESCRIPTOR]);
         self.settings.restore_first(&mut batch);
         batch.run(leader)?;
 

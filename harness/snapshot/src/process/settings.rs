@@ -33,7 +33,7 @@ pub(super) struct Layout {
     start_of_stack: u64,
     arguments: [u64; 2],
     environment: [u64; 2],
-    program: PathBuf,
+    pub program: PathBuf,
 }
 
 /// What only the process itself can tell.
@@ -74,7 +74,7 @@ impl Layout {
         })
     }
 
-    /// Gives it to a process that has no mapping of another program, and no descriptor but its lender.
+    /// Gives it to a process that has no mapping of another program, and has just opened its own.
     pub(super) fn restore(&self, batch: &mut Batch, settings: &Settings) {
         let heap_and_stack = [self.start_of_heap, settings.end_of_heap, self.start_of_stack];
 
@@ -82,11 +82,8 @@ impl Layout {
         let rest = [0, FIRST_DESCRIPTOR << 32];
         let words = [&self.code[..], &self.data, &heap_and_stack, &self.arguments, &self.environment, &rest].concat();
 
-        let program = batch.path(&self.program);
         let map = batch.words(&words);
-        batch.call(Sysno::open, &[program, libc::O_RDONLY as u64]);
         batch.control(libc::PR_SET_MM, &[libc::PR_SET_MM_MAP as u64, map, size_of_val(words.as_slice()) as u64]);
-        batch.call(Sysno::close, &[FIRST_DESCRIPTOR]);
     }
 }
 

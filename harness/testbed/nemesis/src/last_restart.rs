@@ -59,7 +59,7 @@ mod tests {
             record(1.0, 3.0, "disk = { targets.nodes = ['n3'], trouble.slow = '1s' }"),
             record(1.5, 2.0, "kill.nodes = ['n1']"),
             record(4.0, 5.0, "kill.nodes = ['n2']"),
-            record(6.0, 6.0, "restart.nodes = ['n4']"),
+            record(6.0, 6.0, "restart = { targets.nodes = ['n4'], manner = 'rolling' }"),
         ];
 
         let schedule = toml::from_str(&records.concat()).expect("a schedule");

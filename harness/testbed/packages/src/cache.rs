@@ -1,10 +1,10 @@
 //! The folder in which grudge keeps what it installs. Any part of it may be removed while no test runs.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::{self, Path, PathBuf};
 use std::{env, fs, io};
 
 use anyhow::{Context, Result};
+use grudge_linux::locked_folder::open_folders;
 use sha2::{Digest, Sha256};
 
 /// The number of hexadecimal digits of a hash in the name of a folder.
@@ -49,21 +49,6 @@ pub(super) fn remove(folder: &Path) -> Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed.with_context(|| unwritable(folder)),
     }
-}
-
-/// Gives the owner all rights to a folder and those in it. An archive may have read-only ones, whose files could not be
-/// removed.
-pub(super) fn open_folders(folder: &Path) -> io::Result<()> {
-    let mode = fs::metadata(folder)?.permissions().mode();
-    fs::set_permissions(folder, fs::Permissions::from_mode(mode | 0o700))?;
-
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            open_folders(&entry.path())?;
-        }
-    }
-    Ok(())
 }
 
 /// Returns the message for a path of the cache that cannot be written.

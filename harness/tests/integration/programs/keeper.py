@@ -5,6 +5,7 @@ beside it can add one thing:
 
 watches   it has a watch of inotify, which no snapshot can hold
 named     it forgets its values once a connection of its own has lost its name, as happens in a snapshot
+sulks     it refuses all requests once that has happened
 """
 
 import ctypes
@@ -64,8 +65,13 @@ signal.signal(signal.SIGUSR1, lambda number, _: signals.append(number))
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR2])
 os.kill(os.getpid(), signal.SIGUSR2)
 
+# glibc maps a new semaphore under a temporary name, and then gives its file the right one.
+libc = ctypes.CDLL(None)
+libc.sem_open.restype = ctypes.c_void_p
+libc.sem_unlink(b"/keeper")
+semaphore = ctypes.c_void_p(libc.sem_open(b"/keeper", os.O_CREAT, 0o600, 0))
+
 if mode == "watches":
-    libc = ctypes.CDLL(None)
     assert libc.inotify_add_watch(libc.inotify_init(), b".", 1) > 0
 
 # A child in a session of its own counts in shared memory, and tries the locks of its parent.
@@ -91,6 +97,7 @@ def observe():
     os.kill(os.getpid(), signal.SIGUSR1)
     removed.write(b"x")
     page[0] = (page[0] + 1) % 256
+    libc.sem_post(semaphore)
 
     os.write(writer, b".")
     far.sendall(b".")
@@ -113,7 +120,8 @@ def observe():
 
     process = [os.getpid(), thread.native_id, os.getcwd(), resource.getrlimit(resource.RLIMIT_NOFILE)]
     streams = [os.read(reader, 1), near.recv(1), os.fstat(reader).st_ino, removed.tell()]
-    return [of_child, shared[70_000], page[0], len(signals), signal.sigpending(), process, streams, files]
+    memory = [shared[70_000], page[0], Path("/dev/shm/sem.keeper").read_bytes()]
+    return [of_child, memory, len(signals), signal.sigpending(), process, streams, files]
 
 
 def save():
@@ -141,7 +149,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self, status, body):
         print(observe(), flush=True)
-        self.send_response(status)
+        self.send_response(503 if mode == "sulks" and not accepted.getsockname() else status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body.encode())

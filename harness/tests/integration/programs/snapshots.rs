@@ -48,6 +48,17 @@ fn a_failure_that_only_a_snapshot_causes_is_no_finding() {
 }
 
 #[test]
+fn a_snapshot_that_keeps_a_server_from_working_does_not_take_its_verdict_away() {
+    let Some(checkout) = Checkout::with_server(KEEPER, "sulks") else { return };
+    let line =
+        "sim mine.toml --faults none --time 2s --concurrency 2 --rate 20 --start-seed 7 --seeds 0..2 --jobs 1 -vv";
+    let log = checkout.run(line, 0);
+
+    assert_has(&log, "a branch has differed from its plain run");
+    assert!(!log.contains(BRANCH), "{log}");
+}
+
+#[test]
 fn runs_start_from_their_beginning_if_no_snapshot_can_be_taken() {
     let Some(checkout) = Checkout::with_server(KEEPER, "watches") else { return };
     let log = checkout.run(&format!("{SEARCH} --faults kill --sources episodes --time 3s --runs 2"), 0);

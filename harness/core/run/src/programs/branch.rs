@@ -7,6 +7,7 @@ use std::fs;
 
 use anyhow::Context;
 use grudge_linux::simulation::{self, BranchPoint, Request};
+use grudge_testbed::cluster::platform;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::{FaultScheduler, Step};
 use grudge_testbed::spec::TestSpec;
@@ -21,7 +22,7 @@ struct Sequel {
 
 /// Marks the end of the start. Returns the test with which a simulated run goes on.
 pub(crate) fn after_start(folder: &RunFolder) -> Result<Option<TestSpec>, Failure> {
-    if !simulation::is_inside() {
+    if !platform::current().has_branch_points() {
         return Ok(None);
     }
 
@@ -36,7 +37,7 @@ pub(crate) fn after_start(folder: &RunFolder) -> Result<Option<TestSpec>, Failur
 
 /// Lets a scheduler mark each step of its script.
 pub(crate) fn before_steps(scheduler: FaultScheduler, folder: &RunFolder) -> FaultScheduler {
-    if !simulation::is_inside() {
+    if !platform::current().has_branch_points() {
         return scheduler;
     }
 

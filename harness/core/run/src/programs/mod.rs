@@ -124,7 +124,8 @@ pub fn watch(
 ///
 /// A list of functions takes breakpoints, which a program may notice, and a snapshot may be restored wrongly. So a run
 /// that fails is made again from its beginning and without breakpoints, and only that run counts. If the first has shown
-/// a violation, only Ctrl-C ends the second early.
+/// a violation, only Ctrl-C ends the second early. A branch without a verdict is made again, too, until one with its start
+/// has turned out right.
 pub fn study(
     stop: &Stop,
     spec: &TestSpec,
@@ -144,23 +145,35 @@ pub fn study(
         }
     });
 
-    if let Some(branch) = first.as_ref().ok().filter(|run| study.audits_branch && is_branch(run)) {
+    // The first run of a trunk is a plain one if it has found no snapshot.
+    let branch = first.as_ref().ok().filter(|run| is_branch(run));
+    let branch = branch.zip(trunks.filter(|trunks| !trunks.is_barren(spec)));
+    if let Some((branch, _)) = branch.filter(|_| study.audits_branch) {
         audit(branch, study, stop)?;
     }
 
-    let needs_confirmation =
-        |run: &FinishedRun| is_branch(run) && violation_of(&first).is_some() && !study.trusts_branch;
-    let stands = match &first {
-        Ok(run) => !may_have_noticed_breakpoints(run) && !needs_confirmation(run),
-        Err(_) => !study.records_functions,
-    };
-    if stands {
+    let is_doubtful = branch.is_some_and(|(branch, trunks)| match branch.results.verdict {
+        Verdict::Valid => false,
+        Verdict::Invalid { .. } => !study.trusts_branch,
+        Verdict::Unknown { .. } => !trunks.is_faithful(spec) && !has_ended_early(branch, stop),
+    });
+    let has_breakpoints = first.as_ref().map_or(study.records_functions, may_have_noticed_breakpoints);
+    if !is_doubtful && !has_breakpoints {
         return first;
     }
+    let Ok(failed) = &first else { return plainly(None, stop) };
 
-    let (Ok(failed), Some(reason)) = (&first, violation_of(&first)) else { return plainly(None, stop) };
+    let reason = violation_of(&first);
+    let stop = if reason.is_some() { &Stop::never() } else { stop };
+    let second = plainly(reason.map(|_| failed.results.telling_times()), stop);
 
-    let second = plainly(Some(failed.results.telling_times()), &Stop::never());
+    if let (Some((_, trunks)), Ok(second)) = (branch, &second)
+        && !has_ended_early(second, stop)
+    {
+        trunks.note_comparison(spec, digest_of(second) == digest_of(failed));
+    }
+
+    let Some(reason) = reason else { return second };
     if violation_of(&second).is_none() {
         let reason = grudge_reports::first_line(reason);
         let repetition = if interrupt::requested() { "was cut short" } else { "has not failed" };
@@ -169,6 +182,19 @@ pub fn study(
         );
     }
     count_as_repetition(second?, failed)
+}
+
+/// Returns true if real time has ended a run, so that no other has its digest.
+fn has_ended_early(run: &FinishedRun, stop: &Stop) -> bool {
+    is_given_up(run) || stop.requested() || interrupt::requested()
+}
+
+fn is_given_up(run: &FinishedRun) -> bool {
+    run.results.environment.world.as_ref().and_then(|world| world.early_end) == Some(EarlyEnd::GivenUp)
+}
+
+fn digest_of(run: &FinishedRun) -> Option<&str> {
+    run.results.environment.world.as_ref().map(|world| world.digest.as_str())
 }
 
 /// Compares a branch with the run of its test from the beginning.
@@ -202,8 +228,6 @@ pub fn run_without_snapshots(branch: &FinishedRun, store: &Path) -> Result<Finis
 
 /// Spares a plain run its repetition in [`conclude`], if it has the digest of the one with breakpoints or snapshots.
 fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<FinishedRun, Failure> {
-    let digest_of = |run: &FinishedRun| run.results.environment.world.as_ref().map(|world| world.digest.clone());
-
     if digest_of(&second) == digest_of(first) {
         note_repetition(&mut second.results, None);
         second.results.write_json(&second.folder)?;
@@ -215,10 +239,8 @@ fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<F
 }
 
 fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
-    let is_given_up =
-        run.results.environment.world.as_ref().and_then(|world| world.early_end) == Some(EarlyEnd::GivenUp);
     let has_failed = |record: &CheckRecord| {
-        matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up
+        matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up(run)
     };
     run.results.judgements.iter().any(has_failed) && store::functions::path(run.folder.path()).exists()
 }

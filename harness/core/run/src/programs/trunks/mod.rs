@@ -45,13 +45,40 @@ pub struct Trunks {
     idle: Mutex<Vec<Trunk>>,
     /// The starts whose snapshots have failed.
     barren: Mutex<Vec<Past>>,
+    /// The starts of which a branch has had the digest of its plain run.
+    faithful: Mutex<Vec<Past>>,
     /// The reason for the last snapshot that was refused, or has failed.
     last_obstacle: Mutex<Option<String>>,
 }
 
 impl Trunks {
     pub fn new(store: PathBuf, jobs: usize) -> Trunks {
-        Trunks { store, jobs, idle: Mutex::default(), barren: Mutex::default(), last_obstacle: Mutex::default() }
+        Trunks {
+            store,
+            jobs,
+            idle: Mutex::default(),
+            barren: Mutex::default(),
+            faithful: Mutex::default(),
+            last_obstacle: Mutex::default(),
+        }
+    }
+
+    /// Returns true if the tests with the start of this one take no snapshots any more.
+    pub(super) fn is_barren(&self, spec: &TestSpec) -> bool {
+        lock(&self.barren).contains(&start_of(spec))
+    }
+
+    /// Returns true if a branch with the start of this test is known to have been right.
+    pub(super) fn is_faithful(&self, spec: &TestSpec) -> bool {
+        lock(&self.faithful).contains(&start_of(spec))
+    }
+
+    /// Notes whether a branch has had the digest of its plain run.
+    pub(super) fn note_comparison(&self, spec: &TestSpec, is_same: bool) {
+        if !is_same {
+            self.note_obstacle(spec, "a branch has differed from its plain run".to_owned());
+        }
+        lock(if is_same { &self.faithful } else { &self.barren }).push(start_of(spec));
     }
 
     fn note_obstacle(&self, spec: &TestSpec, why: String) {
@@ -69,8 +96,7 @@ impl Trunks {
         study: Study,
         folder: &RunFolder,
     ) -> Result<Option<Report>, Failure> {
-        let start = spec.past(BranchPoint::Start).expect("every test has a start");
-        if study.snapshots == Snapshots::None || lock(&self.barren).contains(&start) {
+        if study.snapshots == Snapshots::None || self.is_barren(spec) {
             return Ok(None);
         }
 
@@ -82,13 +108,13 @@ impl Trunks {
             Ok(run) => run,
             Err(why) => {
                 self.note_obstacle(spec, format!("{why:#}"));
-                lock(&self.barren).push(start);
+                lock(&self.barren).push(start_of(spec));
                 return Ok(None);
             }
         };
 
         if let Outcome::Whole(output) = &outcome {
-            lock(&self.barren).push(start);
+            lock(&self.barren).push(start_of(spec));
             check_exit(output, folder.path())?;
         }
 
@@ -143,6 +169,10 @@ impl Trunks {
         // No other thread has to wait for their end.
         drop(idle);
     }
+}
+
+fn start_of(spec: &TestSpec) -> Past {
+    spec.past(BranchPoint::Start).expect("every test has a start")
 }
 
 /// Returns the points at which a run of a test takes snapshots, unless it begins behind them.

@@ -66,6 +66,10 @@ impl Platform for Kernel {
         false
     }
 
+    fn has_branch_points(&self) -> bool {
+        false
+    }
+
     fn begin_history(&self) -> io::Result<()> {
         Ok(())
     }

@@ -59,6 +59,9 @@ pub trait Platform: Sync {
     /// Returns true if waiting costs nothing, so that it is cheaper to ask the nodes rarely.
     fn skips_waits(&self) -> bool;
 
+    /// Returns true if a run has to mark the points from which others may go on.
+    fn has_branch_points(&self) -> bool;
+
     /// Marks the beginning of the history.
     fn begin_history(&self) -> io::Result<()>;
 

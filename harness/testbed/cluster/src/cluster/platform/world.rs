@@ -55,6 +55,10 @@ impl Platform for World {
         true
     }
 
+    fn has_branch_points(&self) -> bool {
+        true
+    }
+
     fn begin_history(&self) -> io::Result<()> {
         simulation::tell(&Request::Begin)
     }
