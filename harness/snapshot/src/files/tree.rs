@@ -38,6 +38,9 @@ struct Rules {
     trusts_times: bool,
 }
 
+/// A present name of each file that has had several, by the inode that it had then.
+type Links = BTreeMap<u64, PathBuf>;
+
 struct Entry {
     attributes: Attributes,
     kind: Kind,
@@ -81,8 +84,9 @@ impl Tree {
 
     pub(super) fn restore(&mut self) -> Result<()> {
         let path = path_of(&self.root).join(".");
-        self.top.remove_strangers(&path)?;
-        self.top.restore(&path, &self.rules)?;
+        let mut links = Links::new();
+        self.top.remove_strangers(&path, &mut links)?;
+        self.top.restore(&path, &self.rules, &mut links)?;
         self.rules.attic.iter().try_for_each(|attic| attic.tidy())?;
 
         // The kernel may date files by a clock that ticks only every few milliseconds.
@@ -133,15 +137,24 @@ impl Entry {
         Ok(Entry { seen: Version::of(metadata), attributes, kind })
     }
 
+    fn note_link(&self, path: &Path, links: &mut Links) {
+        let metadata = &self.attributes.metadata;
+        if !metadata.is_dir() && metadata.nlink() > 1 {
+            links.insert(metadata.ino(), path.to_owned());
+        }
+    }
+
     /// Removes all that is new below it, or has been moved there.
-    fn remove_strangers(&self, path: &Path) -> Result<()> {
+    fn remove_strangers(&self, path: &Path, links: &mut Links) -> Result<()> {
+        self.note_link(path, links);
+
         let Kind::Folder(entries) = &self.kind else { return Ok(()) };
         for present in list(path)? {
             let kind = present.file_type()?;
             let is_same = |entry: &&Entry| entry.seen.inode == present.ino() && entry.file_type() == kind;
 
             match entries.get(&present.file_name()).filter(is_same) {
-                Some(entry) => entry.remove_strangers(&present.path())?,
+                Some(entry) => entry.remove_strangers(&present.path(), links)?,
                 None => remove(&present.path())?,
             }
         }
@@ -152,10 +165,11 @@ impl Entry {
         self.attributes.metadata.file_type()
     }
 
-    fn restore(&mut self, path: &Path, rules: &Rules) -> Result<()> {
+    fn restore(&mut self, path: &Path, rules: &Rules, links: &mut Links) -> Result<()> {
         let present = path.symlink_metadata().ok();
         if present.is_none() {
-            self.bring_back(path, rules)?;
+            self.bring_back(path, rules, links)?;
+            self.note_link(path, links);
         }
 
         if !rules.trusts_times || present.is_none_or(|present| Version::of(&present) != self.seen) {
@@ -168,17 +182,21 @@ impl Entry {
 
         let Kind::Folder(entries) = &mut self.kind else { return Ok(()) };
         entries.iter_mut().try_for_each(|(name, entry)| {
-            entry.restore(&path.join(name), rules).with_context(|| format!("in {}", name.display()))
+            entry.restore(&path.join(name), rules, links).with_context(|| format!("in {}", name.display()))
         })
     }
 
     /// Gives it its name again. It is made anew only if the kernel has removed it, as an overlay does.
-    fn bring_back(&self, path: &Path, rules: &Rules) -> Result<()> {
+    fn bring_back(&self, path: &Path, rules: &Rules, links: &Links) -> Result<()> {
         if rules.attic.as_ref().is_some_and(|attic| attic.bring_back(self.seen.inode, path).is_ok()) {
             return Ok(());
         }
 
         let metadata = &self.attributes.metadata;
+        if let Some(other) = links.get(&metadata.ino()) {
+            return Ok(fs::hard_link(other, path)?);
+        }
+
         match &self.kind {
             Kind::Folder(_) => fs::create_dir(path)?,
             Kind::File(_) => fs::write(path, "")?,
@@ -253,6 +271,23 @@ mod tests {
         saved.tree.restore().unwrap();
         assert_eq!(saved.inodes(), before);
         assert!(!saved.path("old").exists());
+    }
+
+    #[test]
+    fn two_names_lead_to_one_file_again_without_an_attic() {
+        let folder = tempfile::tempdir().unwrap();
+        let names = ["a", "b"].map(|name| folder.path().join(name));
+        fs::write(&names[0], "first").unwrap();
+        fs::hard_link(&names[0], &names[1]).unwrap();
+        let mut tree = Tree::read(open_place(folder.path()).unwrap(), false, &Allowance::of(1 << 20)).unwrap();
+
+        for removed in [&names[..1], &names[1..], &names] {
+            removed.iter().try_for_each(fs::remove_file).unwrap();
+            tree.restore().unwrap();
+
+            assert_eq!(names[0].metadata().unwrap().nlink(), 2);
+            assert_eq!(fs::read_to_string(&names[1]).unwrap(), "first");
+        }
     }
 
     #[test]
