@@ -1,4 +1,4 @@
-//! The file of a drill: a script whose [times](super::times) are in the units of the system that it is run on.
+//! The file of a drill: a script whose [times] are in the units of the system that it is run on.
 
 use std::path::Path;
 use std::time::Duration;
