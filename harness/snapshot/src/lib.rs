@@ -17,7 +17,7 @@
 //! since the processes are traced already. Far less is left to them here, as time, sockets of the network, timers and futexes
 //! all lie in the tracer's memory.
 //!
-//! The tracer must have one thread, and must have entered a [sandbox](grudge_linux::sandbox). It needs no root.
+//! The tracer must have one thread, and must have entered a [sandbox]. It needs no root.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 mod allowance;

@@ -1,7 +1,7 @@
 //! A folder with all that lies below it, on one mount.
 //!
 //! Its files get their names and their content back, and remain the same files: mounts lead to some, and a world knows
-//! all by their inodes. For that, one that is removed goes to the [attic](grudge_linux::attic).
+//! all by their inodes. For that, one that is removed goes to the [attic].
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
