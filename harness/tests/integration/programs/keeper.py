@@ -8,6 +8,9 @@ named     it forgets its values once a connection of its own has lost its name, 
 sulks     it refuses all requests once that has happened
 """
 
+# Its files stay open for as long as it lives.
+# ruff: noqa: SIM115
+
 import ctypes
 import fcntl
 import json
