@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use nix::libc;
 use nix::sys::stat::{FileStat, fstat, lstat};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, RenameFlags, linkat, renameat_with};
 use rustix::process::{Resource, getrlimit};
 
+use crate::files::{is_folder, reopened};
 use crate::mutex::lock;
 
 /// The name of an attic, which lies at the top of the folder that it serves.
@@ -43,10 +43,6 @@ fn open_place(path: &Path) -> io::Result<OwnedFd> {
     Ok(rustix::fs::open(path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
 }
 
-fn path_of(descriptor: impl AsFd) -> PathBuf {
-    format!("/proc/self/fd/{}", descriptor.as_fd().as_raw_fd()).into()
-}
-
 impl Attic {
     /// Returns the attic of a folder, which is created unless an earlier snapshot has done so.
     pub fn below(folder: &Path) -> io::Result<Arc<Attic>> {
@@ -58,12 +54,12 @@ impl Attic {
     }
 
     fn place_of(&self, inode: u64) -> PathBuf {
-        path_of(&self.folder).join(inode.to_string())
+        reopened(&self.folder).join(inode.to_string())
     }
 
     /// Turns the path that the kernel shows of a file beside it into one that leads there. Its mount may be out of reach.
     fn path_to(&self, shown: &Path) -> io::Result<PathBuf> {
-        let own = path_of(&self.folder);
+        let own = reopened(&self.folder);
         let own_shown = fs::read_link(&own)?;
 
         let below = own_shown.parent().and_then(|top| shown.strip_prefix(top).ok());
@@ -90,7 +86,7 @@ impl Attic {
     /// Removes what only later snapshots have needed, once those are gone.
     pub fn tidy(&self) -> io::Result<()> {
         let kept = lock(&KEPT);
-        for entry in fs::read_dir(path_of(&self.folder))? {
+        for entry in fs::read_dir(reopened(&self.folder))? {
             let path = entry?.path();
             let metadata = path.symlink_metadata()?;
 
@@ -114,7 +110,7 @@ impl Attic {
         let kept = lock(&KEPT);
         let file = kept.get(&inode).into_iter().flatten().find(|file| file.attic.device == self.device);
         let name = file.ok_or(io::ErrorKind::NotFound)?;
-        Ok(linkat(CWD, path_of(&name.handle), CWD, path, AtFlags::SYMLINK_FOLLOW)?)
+        Ok(linkat(CWD, reopened(&name.handle), CWD, path, AtFlags::SYMLINK_FOLLOW)?)
     }
 }
 
@@ -133,7 +129,7 @@ impl KeptFile {
     /// Lets it change places with a new, empty one, which is removed instead. So mounts on it stay, and a folder could
     /// have no second name anyway.
     fn exchange(&self, stat: &FileStat) -> io::Result<Undo> {
-        let own = path_of(&self.handle);
+        let own = reopened(&self.handle);
         if is_folder(stat) && fs::read_dir(&own)?.next().is_some() {
             return Err(io::ErrorKind::DirectoryNotEmpty.into());
         }
@@ -154,7 +150,7 @@ impl KeptFile {
     /// Gives it a further name. That also works below an overlay, which must not find another file there.
     fn link(&self, stat: &FileStat) -> io::Result<Undo> {
         let place = self.attic.place_of(stat.st_ino);
-        linkat(CWD, path_of(&self.handle), CWD, &place, AtFlags::SYMLINK_FOLLOW)?;
+        linkat(CWD, reopened(&self.handle), CWD, &place, AtFlags::SYMLINK_FOLLOW)?;
         Ok(Undo::Unlink(place))
     }
 }
@@ -180,10 +176,6 @@ fn exchange(one: &Path, other: &Path) -> io::Result<()> {
 
 fn remove_any(path: &Path) -> io::Result<()> {
     if path.symlink_metadata()?.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) }
-}
-
-fn is_folder(stat: &FileStat) -> bool {
-    stat.st_mode & libc::S_IFMT == libc::S_IFDIR
 }
 
 /// Calls `remove`, which takes a name from the file or folder that is described. That goes to its attic if it has one.

@@ -6,6 +6,7 @@ pub mod attic;
 pub mod clock;
 pub mod container;
 pub mod disk;
+pub mod files;
 pub mod inheritance;
 pub mod locked_folder;
 pub mod mutex;

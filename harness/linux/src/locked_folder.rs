@@ -5,6 +5,8 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use crate::files::open_folders;
+
 /// The file in such a folder that is locked while its owner lives.
 const LOCK: &str = "lock";
 
@@ -64,21 +66,6 @@ fn remove(folder: &Path) {
     if let Err(error) = fs::remove_dir_all(folder).or_else(with_all_rights) {
         tracing::warn!("cannot remove {}: {error}", folder.display());
     }
-}
-
-/// Gives the owner all rights to a folder and those in it. Archives, overlays and nodes have read-only ones, whose
-/// files could not be removed.
-pub fn open_folders(folder: &Path) -> io::Result<()> {
-    let mode = fs::metadata(folder)?.permissions().mode();
-    fs::set_permissions(folder, Permissions::from_mode(mode | 0o700))?;
-
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            open_folders(&entry.path())?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

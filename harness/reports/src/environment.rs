@@ -55,9 +55,9 @@ pub struct WorldRecord {
     pub processors: u32,
     /// Set if programs could not learn that the processor has instructions for random numbers.
     pub traps_cpuid: bool,
-    /// Set if it has gone on from the snapshot of another run. No such run is kept.
+    /// Set if its folder lacks the data of its nodes, which has stayed with its snapshots. No such run is kept.
     #[serde(skip)]
-    pub is_branch: bool,
+    pub lacks_data: bool,
     /// Each call or option that the world has refused or ignored, as a sentence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limitations: Vec<String>,

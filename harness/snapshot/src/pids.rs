@@ -42,8 +42,12 @@ pub(crate) fn use_reserved() -> Result<()> {
 
 /// Returns all processes of the caller's PID namespace, also those that are not reaped yet.
 pub(crate) fn all() -> Result<BTreeSet<Pid>> {
-    let names = fs::read_dir("/proc")?.flatten().map(|entry| entry.file_name());
-    Ok(names.filter_map(|name| name.to_str()?.parse().ok()).map(Pid::from_raw).collect())
+    Ok(numbers_in("/proc")?.map(Pid::from_raw).collect())
+}
+
+/// Lists the names in a folder of `/proc` that are numbers.
+pub(crate) fn numbers_in(folder: &str) -> Result<impl Iterator<Item = i32> + use<>> {
+    Ok(fs::read_dir(folder)?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()))
 }
 
 /// Waits until only these processes are left, and reaps the others as far as they are the caller's.

@@ -1,4 +1,4 @@
-//! Helpers for the tests of all crates: skipping a test, choosing how long it runs, and comparing generated files.
+//! Helpers for the tests of all crates: skipping a test, choosing how long it runs, waiting, and comparing generated files.
 //!
 //! A test that needs what this machine lacks (a system, a program, namespaces, a module of the kernel)
 //! calls [`skip`] and returns.
@@ -13,6 +13,7 @@ use std::fmt::Display;
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 /// Returns true if `GRUDGE_REQUIRE` lists `need`.
 #[must_use]
@@ -57,4 +58,20 @@ pub fn scaled<T>(short: T, long: T) -> T {
 pub fn seeds(all: Range<u64>) -> Range<u64> {
     let count = all.end - all.start;
     all.start..all.start + scaled(count.div_ceil(5), count)
+}
+
+/// Waits for a condition. Returns false on a timeout.
+pub fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
+    /// Generous enough for a loaded machine. A passing test never waits this long.
+    const TIMEOUT: Duration = Duration::from_secs(30);
+
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+
+    true
 }

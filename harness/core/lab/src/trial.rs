@@ -301,7 +301,7 @@ impl Trial {
             _ => return Ok(()),
         };
 
-        if programs::is_branch(&stored.run) {
+        if programs::lacks_data(&stored.run) {
             stored.run = programs::conclude(programs::run_without_snapshots(&stored.run, store)?)?;
             stored.temporary = None;
             return Ok(());

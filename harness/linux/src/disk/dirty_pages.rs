@@ -13,7 +13,7 @@ use rand::{Rng, RngExt};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::extents::{self, ExtentProperty};
-use super::reopened;
+use crate::files::{is_zero, reopened};
 
 use crate::attic;
 
@@ -144,9 +144,8 @@ impl DirtyFile {
         let held = self.length.saturating_sub(page * PAGE).min(PAGE);
         let bytes = read_at_most(&self.file, page * PAGE, held)?;
 
-        // Without an early end, the loop looks at many bytes at a time. Most pages of a truncated log are zeros.
-        let has_data = bytes.iter().fold(0, |all, byte| all | byte) != 0;
-        Ok(has_data.then(|| bytes.into_boxed_slice()))
+        // Most pages of a truncated log are zeros.
+        Ok((!is_zero(&bytes)).then(|| bytes.into_boxed_slice()))
     }
 
     /// Records that the journal was written, and with it a length that was set, but not the data.

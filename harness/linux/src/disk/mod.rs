@@ -82,7 +82,6 @@ pub mod sync_calls;
 mod tests;
 
 use std::io;
-use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -197,9 +196,4 @@ pub struct Flip {
 /// Returns the error number of an I/O error.
 fn errno(error: &io::Error) -> Errno {
     error.raw_os_error().map_or(Errno::EIO, Errno::from_raw)
-}
-
-/// Returns a path to the inode that is open, whatever its name is now.
-fn reopened(place: &impl AsRawFd) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", place.as_raw_fd()))
 }

@@ -10,11 +10,12 @@ use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, RenameFlags, renameat, renameat2};
-use nix::sys::stat::{FileStat, SFlag, fstatat};
+use nix::sys::stat::{FileStat, fstatat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
-use super::{errno, reopened};
+use super::errno;
 use crate::attic;
+use crate::files::{is_folder, reopened};
 
 /// A name in a folder.
 #[derive(Clone, Debug)]
@@ -41,10 +42,6 @@ impl EntryName {
     pub(super) fn rename(&self, to: &EntryName) -> Result<(), Errno> {
         renameat(&self.folder, self.name.as_os_str(), &to.folder, to.name.as_os_str())
     }
-}
-
-pub(super) fn is_folder(stat: &FileStat) -> bool {
-    SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT == SFlag::S_IFDIR
 }
 
 /// A removed file or folder, kept as long as the removal may be undone.

@@ -18,7 +18,8 @@ use nix::sys::stat::{Mode, umask};
 use super::damage::{self, FileCopy};
 use super::filesystem::{FaultyFilesystem, SharedDisk};
 use super::state::DiskState;
-use super::{DiskCommand, DiskResponse, FILE_SYSTEM_NAME, harness_file, reopened};
+use super::{DiskCommand, DiskResponse, FILE_SYSTEM_NAME, harness_file};
+use crate::files::reopened;
 
 /// The most requests served at once, besides slow fsyncs.
 const THREADS: usize = 4;

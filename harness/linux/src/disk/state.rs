@@ -23,9 +23,10 @@ use super::extents::{self, ExtentProperty};
 use super::harness_file::{self, HarnessFile};
 use super::layers::{MACHINE_FOLDER, WHITEOUT, path_of_node, with_whiteout};
 use super::mapped_pages::ChangedPage;
-use super::name_journal::{EntryName, NameJournal, is_folder};
-use super::{COMMIT_AFTER, DiskDefects, Loss, WRITE_BACK_AFTER, errno, reopened};
+use super::name_journal::{EntryName, NameJournal};
+use super::{COMMIT_AFTER, DiskDefects, Loss, WRITE_BACK_AFTER, errno};
 use crate::attic;
+use crate::files::{is_folder, reopened};
 
 /// The inode number of the root for the kernel.
 pub(super) const ROOT: u64 = 1;

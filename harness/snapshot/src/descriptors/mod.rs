@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use anonymous::Anonymous;
 use anyhow::{Context, Result, bail, ensure};
+use grudge_linux::files::reopened;
 use locks::Lock;
 use nix::errno::Errno;
 use nix::libc;
@@ -26,7 +27,7 @@ use sockets::{Census, SavedSocket};
 
 use crate::container::{ContainerId, Containers};
 use crate::files::nameless::{NamelessFiles, NamelessId};
-use crate::files::{FileId, path_of, reopen};
+use crate::files::{FileId, reopen};
 
 /// The flags that a description keeps from open(2).
 const LASTING_FLAGS: i32 = libc::O_ACCMODE
@@ -140,7 +141,7 @@ impl<'a> Collector<'a> {
     }
 
     fn kind_of(&mut self, copy: &OwnedFd, file: FileId, info: &Info) -> Result<Kind> {
-        let path = fs::read_link(path_of(copy))?;
+        let path = fs::read_link(reopened(copy))?;
         if path.is_absolute() {
             return self.kind_of_file(copy, file, path, info);
         }

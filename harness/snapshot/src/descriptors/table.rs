@@ -29,8 +29,7 @@ struct Entry {
 /// Returns the numbers of the descriptors of a process, in ascending order.
 pub(crate) fn numbers_of(pid: Pid) -> Result<Vec<RawFd>> {
     let folder = format!("/proc/{pid}/fd");
-    let names = fs::read_dir(&folder)?.flatten().map(|entry| entry.file_name());
-    let mut numbers: Vec<RawFd> = names.filter_map(|name| name.to_str()?.parse().ok()).collect();
+    let mut numbers: Vec<RawFd> = crate::pids::numbers_in(&folder)?.collect();
 
     // A process that lists its own has had one more for that.
     numbers.retain(|number| fs::symlink_metadata(format!("{folder}/{number}")).is_ok());

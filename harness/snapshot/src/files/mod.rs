@@ -12,9 +12,10 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::os::unix::fs::lchown;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
+use grudge_linux::files::reopened;
 use nix::sys::stat::fstat;
 use procfs::process::{MountInfo, Process};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, StatxFlags, statx};
@@ -150,14 +151,9 @@ pub(crate) fn open_place(path: impl AsRef<Path>) -> Result<OwnedFd> {
     opened.with_context(|| format!("cannot open {}", path.display()))
 }
 
-/// Returns a path that leads to an open file, whichever names that has.
-pub(crate) fn path_of(descriptor: impl AsFd) -> PathBuf {
-    format!("/proc/self/fd/{}", descriptor.as_fd().as_raw_fd()).into()
-}
-
 /// Opens a file once more, with a description of its own.
 pub(crate) fn reopen(descriptor: impl AsFd, flags: OFlags) -> Result<File> {
     // The flags of a file that was made without a name include that for folders (`O_TMPFILE`).
     let flags = flags.difference(OFlags::NOFOLLOW | OFlags::DIRECTORY) | OFlags::CLOEXEC;
-    Ok(rustix::fs::open(path_of(descriptor), flags, Mode::empty())?.into())
+    Ok(rustix::fs::open(reopened(descriptor), flags, Mode::empty())?.into())
 }

@@ -13,13 +13,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use grudge_linux::attic::{self, Attic};
+use grudge_linux::files::reopened;
 use nix::sys::stat::{Mode, SFlag, lstat, mknod};
 use nix::time::{ClockId, clock_gettime};
 use rustix::fs::{FsWord, fstatfs};
 
 use super::attributes::Attributes;
 use super::content::Content;
-use super::path_of;
 use crate::allowance::Allowance;
 
 /// The file system on which a write through a mapping changes no time of the file.
@@ -72,7 +72,7 @@ impl Version {
 impl Tree {
     /// Saves the tree below a folder that shows no other mounts.
     pub(super) fn read(root: OwnedFd, has_attic: bool, allowance: &Allowance) -> Result<Tree> {
-        let path = path_of(&root).join(".");
+        let path = reopened(&root).join(".");
         let rules = Rules {
             attic: has_attic.then(|| Attic::below(&path)).transpose()?,
             trusts_times: fstatfs(&root)?.f_type != TMPFS_MAGIC,
@@ -83,7 +83,7 @@ impl Tree {
     }
 
     pub(super) fn restore(&mut self) -> Result<()> {
-        let path = path_of(&self.root).join(".");
+        let path = reopened(&self.root).join(".");
         let mut links = Links::new();
         self.top.remove_strangers(&path, &mut links)?;
         self.top.restore(&path, &self.rules, &mut links)?;

@@ -12,10 +12,11 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use grudge_linux::files::{is_zero, reopened};
 use nix::libc;
 use nix::unistd::Pid;
 pub(crate) use origin::Origin;
-use pages::{Pages, Reader, is_zero};
+use pages::{Pages, Reader};
 use regions::{END_OF_MEMORY, Region};
 use rustix::fs::OFlags;
 use syscalls::Sysno;
@@ -23,8 +24,8 @@ use syscalls::Sysno;
 use crate::allowance::Allowance;
 use crate::batch::{Batch, WORKSPACE};
 use crate::container::{Container, ContainerId};
+use crate::files::FileId;
 use crate::files::nameless::{NamelessFiles, NamelessId};
-use crate::files::{FileId, path_of};
 use crate::loan::{FIRST_DESCRIPTOR, Lender};
 use crate::tracee::Tracee;
 
@@ -135,7 +136,7 @@ impl Saver<'_> {
         let is_same = |entry: &fs::DirEntry| {
             entry.metadata().is_ok_and(|it| FileId { device: it.dev(), inode: it.ino() } == region.file)
         };
-        let found = fs::read_dir(path_of(&folder)).ok()?.flatten().find(is_same)?;
+        let found = fs::read_dir(reopened(&folder)).ok()?.flatten().find(is_same)?;
         Some(parent.join(found.file_name()))
     }
 

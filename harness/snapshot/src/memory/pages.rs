@@ -35,11 +35,6 @@ pub(super) struct Pages {
     bytes: Vec<u8>,
 }
 
-pub(crate) fn is_zero(page: &[u8]) -> bool {
-    static ZEROS: [u8; PAGE_BYTES] = [0; _];
-    *page == ZEROS[..page.len()]
-}
-
 fn pieces(addresses: Range<u64>) -> impl Iterator<Item = Range<u64>> {
     const STEP: usize = PAGES_AT_A_TIME * PAGE_BYTES;
     addresses.clone().step_by(STEP).map(move |start| start..addresses.end.min(start + STEP as u64))

@@ -4,7 +4,7 @@ use std::path::{self, Path, PathBuf};
 use std::{env, fs, io};
 
 use anyhow::{Context, Result};
-use grudge_linux::locked_folder::open_folders;
+use grudge_linux::files::open_folders;
 use sha2::{Digest, Sha256};
 
 /// The number of hexadecimal digits of a hash in the name of a folder.

@@ -230,7 +230,7 @@ fn lock(folder: &Path) -> Result<File> {
 }
 
 fn mark_complete(folder: &Path, package: &Package) -> std::io::Result<()> {
-    grudge_linux::locked_folder::open_folders(folder)?;
+    grudge_linux::files::open_folders(folder)?;
 
     // After a loss of power, the mark must not stand for files that are empty.
     nix::unistd::syncfs(File::open(folder)?)?;

@@ -89,6 +89,14 @@ if os.fork() == 0:
             answers.sendall(f"{os.getsid(0)} {os.getppid()} is locked out".encode())
     os._exit(0)
 
+
+def kernel_files():
+    """A snapshot has a new /proc."""
+    listed = [(entry.name, entry.inode()) for entry in os.scandir("/proc/self/fd")]
+    return [listed, [os.stat(path)[1:3] for path in ("/proc/meminfo", "/proc/self/status")]]
+
+
+kernel_files()
 state = Path("state")
 values = json.loads(state.read_text()) if state.exists() else {}
 
@@ -124,7 +132,7 @@ def observe():
     process = [os.getpid(), thread.native_id, os.getcwd(), resource.getrlimit(resource.RLIMIT_NOFILE)]
     streams = [os.read(reader, 1), near.recv(1), os.fstat(reader).st_ino, removed.tell()]
     memory = [shared[70_000], page[0], Path("/dev/shm/sem.keeper").read_bytes()]
-    return [of_child, memory, len(signals), signal.sigpending(), process, streams, files]
+    return [of_child, memory, len(signals), signal.sigpending(), process, streams, files, kernel_files()]
 
 
 def save():

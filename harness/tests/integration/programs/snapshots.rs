@@ -3,7 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+
+use grudge_testing::wait_until;
 
 use super::{Checkout, RUN, assert_has};
 use crate::binary::command;
@@ -105,9 +106,5 @@ fn no_snapshot_outlives_a_search_that_is_killed() {
     search.kill().expect("it still runs");
     search.wait().expect("it is a child");
 
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while processes_of(folder) > 0 {
-        assert!(Instant::now() < deadline, "processes are left");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    assert!(wait_until(|| processes_of(folder) == 0), "processes are left");
 }

@@ -6,28 +6,13 @@ use std::io::{BufRead, BufReader, Read};
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use grudge_testing::wait_until;
 use nix::unistd::Pid;
 
 /// An environment variable that marks every process of a part with a unique value.
 const MARK: &str = "GRUDGE_TEST_MARK";
-/// Generous enough for a loaded machine. A passing test never waits this long.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Waits for a condition. Returns false on a timeout.
-pub fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
-        if Instant::now() >= deadline {
-            return false;
-        }
-        sleep(Duration::from_millis(5));
-    }
-
-    true
-}
 
 pub fn all_pids() -> Vec<Pid> {
     let entries = fs::read_dir("/proc").expect("/proc is mounted").flatten();

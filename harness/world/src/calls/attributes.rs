@@ -1,17 +1,19 @@
 //! The calls that describe files and file systems, and that set the times of files.
 
+use std::path::{Path, PathBuf};
+
 use grudge_linux::attic;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::stat::fstat;
 
 use super::arguments::At;
-use super::names::look_up;
+use super::names::{absolute, look_up};
 use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{Device, Fd, Pointer, Statfs, Statx, Timespec, Timeval, Utimbuf};
 use crate::arch;
 use crate::descriptor::{Table, path_of};
-use crate::storage::{Inode, Storage, Times};
+use crate::storage::{Inode, Storage, Times, proc_numbers};
 use crate::world::World;
 
 const BLOCK_BYTES: i64 = 4_096;
@@ -41,6 +43,14 @@ impl Target {
                 Ok(if is_empty { Some(folder) } else { None })
             }
             Target::At(..) => Ok(None),
+        }
+    }
+
+    /// Returns its absolute path, in which links may not be resolved.
+    fn path(self, call: &Call) -> Option<PathBuf> {
+        match (self.descriptor(call).ok()?, self) {
+            (Some(descriptor), _) | (None, Target::Open(descriptor)) => absolute(call, descriptor, Path::new("")),
+            (None, Target::At(at, _)) => absolute(call, at.folder, &call.tracee.read_path(at.path).ok()?),
         }
     }
 }
@@ -84,7 +94,7 @@ fn attributes(
     if let Some(descriptor) = target.descriptor(call)?
         && let Some(file) = world.description(call, descriptor)?.file()
     {
-        return Ok(steady(&mut world.storage, call, fstat(&file.copy)?, &file.inode));
+        return Ok(steady(&mut world.storage, call, target, fstat(&file.copy)?, &file.inode));
     }
 
     ask_kernel(call)?;
@@ -98,11 +108,11 @@ fn attributes(
     }
 
     let inode = world.storage.inode(call, &stat);
-    Ok(steady(&mut world.storage, call, stat, &inode))
+    Ok(steady(&mut world.storage, call, target, stat, &inode))
 }
 
 /// Replaces all in the kernel's description of a file that differs from run to run.
-fn steady(storage: &mut Storage, call: &Call, mut stat: libc::stat, inode: &Inode) -> libc::stat {
+fn steady(storage: &mut Storage, call: &Call, target: Target, mut stat: libc::stat, inode: &Inode) -> libc::stat {
     stat = attic::without_attic(stat);
     if let Some(disk) = storage.own_disk(call) {
         stat = disk.attributes(stat);
@@ -117,8 +127,13 @@ fn steady(storage: &mut Storage, call: &Call, mut stat: libc::stat, inode: &Inod
         (stat.st_size, stat.st_nlink) = (BLOCK_BYTES, stat.st_nlink.min(1));
     }
 
-    stat.st_dev = storage.device_of(call, &stat);
-    stat.st_ino = storage.number_of(call, inode);
+    if proc_numbers::is_in_proc(call, &stat) {
+        stat.st_dev = proc_numbers::DEVICE;
+        stat.st_ino = proc_numbers::number_at(&target.path(call).unwrap_or_default());
+    } else {
+        stat.st_dev = storage.device_of(call, &stat);
+        stat.st_ino = storage.number_of(call, inode);
+    }
     stat.st_blksize = BLOCK_BYTES;
 
     let filled = stat.st_size.cast_unsigned().min(inode.filled.get().unwrap_or(u64::MAX));

@@ -13,7 +13,7 @@ use crate::abi::{Dirent, Fd, Pointer, bytes_of};
 use crate::descriptor::{Listing, OpenFile, path_of};
 use crate::kernel_files;
 use crate::record::Recorder;
-use crate::storage::Storage;
+use crate::storage::{Storage, proc_numbers};
 use crate::world::World;
 
 struct Entry {
@@ -63,9 +63,12 @@ fn begin_listing(
         recorder.note_input(&path, &stat);
     }
 
+    let is_in_proc = proc_numbers::is_in_proc(call, &stat);
     let mut entries = Vec::new();
     for mut entry in found {
-        if !call.is_of_harness {
+        if is_in_proc {
+            entry.inode = proc_numbers::number_at(&path.join(OsStr::from_bytes(entry.name.to_bytes())));
+        } else if !call.is_of_harness {
             entry.inode = storage.number_of_entry(call, stat.st_dev, entry.inode);
         }
         entries.push(entry.encode(entries.len() as u64 + 1));

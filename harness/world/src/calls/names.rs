@@ -22,14 +22,20 @@ use crate::kernel_files;
 use crate::machine::MachineId;
 use crate::storage::Storage;
 
+/// Completes a path of the caller that begins in a folder.
+pub(super) fn absolute(call: &Call, folder: Fd, path: &Path) -> Option<PathBuf> {
+    let own = call.tracee.0;
+    Some(match folder {
+        _ if path.is_absolute() => path.to_owned(),
+        Fd::WORKING_FOLDER => fs::read_link(format!("/proc/{own}/cwd")).ok()?.join(path),
+        _ => fs::read_link(format!("/proc/{own}/fd/{folder}")).ok()?.join(path),
+    })
+}
+
 /// Finds a file as the caller would, and opens it as a path. With `follows`, a last link is followed, too.
 pub(super) fn look_up(call: &Call, folder: Fd, path: &Path, follows: bool) -> Option<OwnedFd> {
     let own = format!("/proc/{}", call.tracee.0);
-    let whole = match folder {
-        _ if path.is_absolute() => path.to_owned(),
-        Fd::WORKING_FOLDER => fs::read_link(format!("{own}/cwd")).ok()?.join(path),
-        _ => fs::read_link(format!("{own}/fd/{folder}")).ok()?.join(path),
-    };
+    let whole = absolute(call, folder, path)?;
 
     let flags = OFlags::PATH | OFlags::CLOEXEC;
     let root = rustix::fs::open(format!("{own}/root"), flags, Mode::empty()).ok()?;

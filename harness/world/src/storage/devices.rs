@@ -5,41 +5,53 @@ use rustc_hash::FxHashMap;
 
 use crate::process::NamespaceId;
 
-/// The file system of the run's folder.
-const OF_RUN: Device = Device { number: 1, is_lasting: true };
+/// The number of the file system of the run's folder.
+const OF_RUN: u64 = 1;
 
-/// The file systems that each container has looked at.
+/// The file systems that each container has looked at, by the kernel's numbers.
 pub(super) struct Devices {
-    /// The kernel's number for that of the run's folder.
     of_run: u64,
-    /// The others by the kernel's numbers.
-    known: FxHashMap<NamespaceId, FxHashMap<u64, Device>>,
+    containers: FxHashMap<NamespaceId, Seen>,
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Device {
-    pub number: u64,
-    /// Set if it is mounted outside the containers, such as a volume that nodes share. An overlay ends with its container.
-    pub is_lasting: bool,
+#[derive(Default)]
+struct Seen {
+    is_lasting: FxHashMap<u64, bool>,
+    /// Those whose numbers programs have been told, in that order.
+    numbered: Vec<u64>,
 }
 
 impl Devices {
     pub(super) fn new(of_run: u64) -> Devices {
-        Devices { of_run, known: FxHashMap::default() }
+        Devices { of_run, containers: FxHashMap::default() }
     }
 
-    pub(super) fn of(&mut self, container: NamespaceId, real: u64) -> Device {
+    pub(super) fn number_of(&mut self, container: NamespaceId, real: u64) -> u64 {
         if real == self.of_run {
             return OF_RUN;
         }
 
-        let known = self.known.entry(container).or_default();
-        let number = OF_RUN.number + 1 + known.len() as u64;
-        *known.entry(real).or_insert_with(|| Device { number, is_lasting: is_mounted_here(real) })
+        let numbered = &mut self.containers.entry(container).or_default().numbered;
+        let index = numbered.iter().position(|known| *known == real).unwrap_or_else(|| {
+            numbered.push(real);
+            numbered.len() - 1
+        });
+        OF_RUN + 1 + index as u64
+    }
+
+    /// Returns true if it is mounted outside the containers, such as a volume that nodes share. An overlay ends with its
+    /// container.
+    pub(super) fn is_lasting(&mut self, container: NamespaceId, real: u64) -> bool {
+        if real == self.of_run {
+            return true;
+        }
+
+        let seen = self.containers.entry(container).or_default();
+        *seen.is_lasting.entry(real).or_insert_with(|| is_mounted_here(real))
     }
 
     pub(super) fn forget(&mut self, container: NamespaceId) {
-        self.known.remove(&container);
+        self.containers.remove(&container);
     }
 }
 

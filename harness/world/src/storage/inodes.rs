@@ -13,7 +13,7 @@ use nix::libc;
 use nix::sys::stat::fstat;
 use rustc_hash::FxHashMap;
 
-use super::devices::{Device, Devices};
+use super::devices::Devices;
 use crate::abi::Timespec;
 use crate::arch::PAGE_BYTES;
 use crate::halt::Halt;
@@ -122,12 +122,12 @@ impl Inodes {
         self.epoch
     }
 
-    pub(super) fn device(&mut self, container: NamespaceId, device: u64) -> Device {
-        self.devices.of(container, device)
+    pub(super) fn devices(&mut self) -> &mut Devices {
+        &mut self.devices
     }
 
     fn key(&mut self, container: NamespaceId, device: u64, inode: u64) -> Key {
-        let container = if self.device(container, device).is_lasting { None } else { Some(container) };
+        let container = if self.devices.is_lasting(container, device) { None } else { Some(container) };
         Key { container, device, inode }
     }
 

@@ -3,6 +3,7 @@
 mod changed_files;
 mod devices;
 mod inodes;
+pub(crate) mod proc_numbers;
 
 use std::collections::HashMap;
 use std::io;
@@ -126,7 +127,7 @@ impl Storage {
 
     /// Returns the number that programs see of the file system of a file.
     pub(crate) fn device_of(&mut self, call: &Call, stat: &libc::stat) -> u64 {
-        self.inodes.device(call.container, stat.st_dev).number
+        self.inodes.devices().number_of(call.container, stat.st_dev)
     }
 
     /// Notes that the content of a file or folder changes now, by the clock of the caller's machine.
@@ -145,7 +146,7 @@ impl Storage {
         path: impl FnOnce() -> PathBuf,
     ) -> Rc<Inode> {
         let inode = self.inode(call, stat);
-        if !call.is_of_harness && stat.st_nlink > 0 && !self.inodes.device(call.container, stat.st_dev).is_lasting {
+        if !call.is_of_harness && stat.st_nlink > 0 && !self.inodes.devices().is_lasting(call.container, stat.st_dev) {
             self.changed_files(call).insert(path(), Rc::clone(&inode));
         }
         inode

@@ -1,6 +1,7 @@
 //! Snapshots of a world, at the points that its harness marks. [`grudge_snapshot`] saves what the kernel has, and the
 //! world's own memory. This file does the little that the world knows better.
 
+use std::collections::HashSet;
 use std::process::Command;
 
 use anyhow::Result;
@@ -45,7 +46,10 @@ impl World {
         // The kernel has new objects for some things that the world knows by their numbers.
         self.processes.note_restore()?;
         self.storage.renumber_unnamed(&renumbering.inodes);
-        for process in self.processes.all().filter(|process| self.machines.is_node(process.machine())) {
+
+        let mut containers = HashSet::new();
+        let of_nodes = self.processes.all().filter(|process| self.machines.is_node(process.machine()));
+        for process in of_nodes.filter(|process| containers.insert(process.container())) {
             self.storage.note_restore(process.machine(), process.container(), process.pid());
         }
 

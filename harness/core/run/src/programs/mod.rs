@@ -24,6 +24,7 @@ mod environment;
 mod inputs;
 pub mod order;
 mod progress;
+mod study;
 #[cfg(all(feature = "programs", target_arch = "x86_64"))]
 pub mod supervisor;
 pub mod trunks;
@@ -40,7 +41,7 @@ use environment::Variables;
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
 use grudge_linux::inheritance;
-use grudge_reports::{CheckRecord, EarlyEnd, Environment, Results, RowResult, WorldRecord};
+use grudge_reports::{CheckRecord, Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
@@ -54,12 +55,11 @@ use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use order::{Inspection, Order, Report};
-use trunks::Trunks;
+pub use study::{lacks_data, run_without_snapshots, study};
 
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
 use super::scratch::Scratch;
-use super::sim::Study;
 use super::{FinishedRun, folder, subprocess};
 
 /// The path at which the programs of a world see the run's folder.
@@ -118,136 +118,6 @@ pub fn watch(
     on_time: OnTime<'_>,
 ) -> Result<FinishedRun, Failure> {
     run_order(&Stop::never(), spec, row, store, Some(on_time), |order| order)
-}
-
-/// Simulates a test with the additions of a study, and ends early on request.
-///
-/// A list of functions takes breakpoints, which a program may notice, and a snapshot may be restored wrongly. So a run
-/// that fails is made again from its beginning and without breakpoints, and only that run counts. If the first has shown
-/// a violation, only Ctrl-C ends the second early. A branch without a verdict is made again, too, until one with its start
-/// has turned out right.
-pub fn study(
-    stop: &Stop,
-    spec: &TestSpec,
-    study: Study,
-    store: &Path,
-    trunks: Option<&Trunks>,
-) -> Result<FinishedRun, Failure> {
-    let row = || ExhibitFiles::with_test(spec);
-    let plainly = |traced, stop: &Stop| {
-        run_order(stop, spec, row(), store, None, |order| Order { traced, patience: study.patience, ..order })
-    };
-
-    let first = run_in_folder(spec, row(), store, |folder, system| {
-        match trunks.map(|trunks| trunks.run(stop, spec, system, study, folder)).transpose()?.flatten() {
-            Some(report) => Ok(report),
-            None => supervise(&Order::of(folder, spec, system).with(study), &environment::of(system), stop),
-        }
-    });
-
-    // The first run of a trunk is a plain one if it has found no snapshot.
-    let branch = first.as_ref().ok().filter(|run| is_branch(run));
-    let branch = branch.zip(trunks.filter(|trunks| !trunks.is_barren(spec)));
-    if let Some((branch, _)) = branch.filter(|_| study.audits_branch) {
-        audit(branch, study, stop)?;
-    }
-
-    let is_doubtful = branch.is_some_and(|(branch, trunks)| match branch.results.verdict {
-        Verdict::Valid => false,
-        Verdict::Invalid { .. } => !study.trusts_branch,
-        Verdict::Unknown { .. } => !trunks.is_faithful(spec) && !has_ended_early(branch, stop),
-    });
-    let has_breakpoints = first.as_ref().map_or(study.records_functions, may_have_noticed_breakpoints);
-    if !is_doubtful && !has_breakpoints {
-        return first;
-    }
-    let Ok(failed) = &first else { return plainly(None, stop) };
-
-    let reason = violation_of(&first);
-    let stop = if reason.is_some() { &Stop::never() } else { stop };
-    let second = plainly(reason.map(|_| failed.results.telling_times()), stop);
-
-    if let (Some((_, trunks)), Ok(second)) = (branch, &second)
-        && !has_ended_early(second, stop)
-    {
-        trunks.note_comparison(spec, digest_of(second) == digest_of(failed));
-    }
-
-    let Some(reason) = reason else { return second };
-    if violation_of(&second).is_none() {
-        let reason = grudge_reports::first_line(reason);
-        let repetition = if interrupt::requested() { "was cut short" } else { "has not failed" };
-        tracing::warn!(
-            "a failure with breakpoints or from a snapshot does not count, since its plain run {repetition}: {reason}"
-        );
-    }
-    count_as_repetition(second?, failed)
-}
-
-/// Returns true if real time has ended a run, so that no other has its digest.
-fn has_ended_early(run: &FinishedRun, stop: &Stop) -> bool {
-    is_given_up(run) || stop.requested() || interrupt::requested()
-}
-
-fn is_given_up(run: &FinishedRun) -> bool {
-    run.results.environment.world.as_ref().and_then(|world| world.early_end) == Some(EarlyEnd::GivenUp)
-}
-
-fn digest_of(run: &FinishedRun) -> Option<&str> {
-    run.results.environment.world.as_ref().map(|world| world.digest.as_str())
-}
-
-/// Compares a branch with the run of its test from the beginning.
-fn audit(branch: &FinishedRun, study: Study, stop: &Stop) -> Result<(), Failure> {
-    let spec = &branch.results.spec;
-    let again = Repetition::in_temporary_folder(&branch.folder, spec)?;
-    let report = again.run(|order| order.with(study))?;
-
-    let recorded = branch.results.environment.world.as_ref();
-    match first_difference(recorded, &report) {
-        _ if stop.requested() || interrupt::requested() => {}
-        Some(difference) => tracing::warn!("a branch differs from its plain run: {difference}\n{}", spec.to_toml()?),
-        None => tracing::info!("a branch has the digest of its plain run, {}", report.record.digest),
-    }
-    Ok(())
-}
-
-/// Returns true if a run has been one of a trunk. Its folder then lacks the data of its nodes.
-pub fn is_branch(run: &FinishedRun) -> bool {
-    run.results.environment.world.as_ref().is_some_and(|world| world.is_branch)
-}
-
-/// Runs the test of a branch from its beginning, with a whole folder below `store`.
-pub fn run_without_snapshots(branch: &FinishedRun, store: &Path) -> Result<FinishedRun, Failure> {
-    let spec = &branch.results.spec;
-    let traced = matches!(branch.results.verdict, Verdict::Invalid { .. }).then(|| branch.results.telling_times());
-
-    let change = |order| Order { traced, ..order };
-    count_as_repetition(run_order(&Stop::never(), spec, ExhibitFiles::with_test(spec), store, None, change)?, branch)
-}
-
-/// Spares a plain run its repetition in [`conclude`], if it has the digest of the one with breakpoints or snapshots.
-fn count_as_repetition(mut second: FinishedRun, first: &FinishedRun) -> Result<FinishedRun, Failure> {
-    if digest_of(&second) == digest_of(first) {
-        note_repetition(&mut second.results, None);
-        second.results.write_json(&second.folder)?;
-    } else {
-        // These are the calls of the times at which the other run has failed.
-        drop(fs::remove_file(world_file(&second.folder, SYSTEM_CALLS)));
-    }
-    Ok(second)
-}
-
-fn may_have_noticed_breakpoints(run: &FinishedRun) -> bool {
-    let has_failed = |record: &CheckRecord| {
-        matches!(record.verdict, Verdict::Invalid { .. }) || record.checker == CHECK && !is_given_up(run)
-    };
-    run.results.judgements.iter().any(has_failed) && store::functions::path(run.folder.path()).exists()
-}
-
-fn violation_of(run: &Result<FinishedRun, Failure>) -> Option<&str> {
-    let Verdict::Invalid { witness } = &run.as_ref().ok()?.results.verdict else { return None };
-    Some(&witness.reason)
 }
 
 fn run_order(

@@ -9,7 +9,7 @@ use grudge_testbed::console::stop::Stop;
 use grudge_testbed::spec::TestSpec;
 
 use super::Trunks;
-use crate::programs::{self, is_branch};
+use crate::programs::{self, lacks_data};
 use crate::sim::{Snapshots, Study};
 
 /// A run that is over at once, of the system that every build with replicas has.
@@ -35,5 +35,5 @@ fn obstacle() -> Result<Option<String>, Failure> {
     let run = programs::study(&Stop::never(), &spec, study, store.path(), Some(&trunks))?;
 
     let obstacle = lock(&trunks.last_obstacle).take();
-    Ok(obstacle.or_else(|| (!is_branch(&run)).then(|| "the run has had to begin again".to_owned())))
+    Ok(obstacle.or_else(|| (!lacks_data(&run)).then(|| "the run has had to begin again".to_owned())))
 }

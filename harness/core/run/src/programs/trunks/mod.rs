@@ -43,34 +43,43 @@ pub struct Trunks {
     jobs: usize,
     /// The one that was used last is last.
     idle: Mutex<Vec<Trunk>>,
-    /// The starts whose snapshots have failed.
-    barren: Mutex<Vec<Past>>,
-    /// The starts of which a branch has had the digest of its plain run.
-    faithful: Mutex<Vec<Past>>,
+    /// What has come of the snapshots of some starts, oldest first.
+    experiences: Mutex<Vec<(Past, Experience)>>,
     /// The reason for the last snapshot that was refused, or has failed.
     last_obstacle: Mutex<Option<String>>,
 }
 
+#[derive(PartialEq)]
+enum Experience {
+    /// A branch has had the digest of its plain run.
+    Faithful,
+    /// A snapshot has failed, so the tests with that start take no more.
+    Barren,
+}
+
+/// A run that has taken place in a trunk.
+pub(super) struct TrunkRun {
+    pub report: Report,
+    /// Set if it has gone on from a snapshot. The first run of a trunk is a plain one if it has found none.
+    pub is_branch: bool,
+}
+
 impl Trunks {
     pub fn new(store: PathBuf, jobs: usize) -> Trunks {
-        Trunks {
-            store,
-            jobs,
-            idle: Mutex::default(),
-            barren: Mutex::default(),
-            faithful: Mutex::default(),
-            last_obstacle: Mutex::default(),
-        }
-    }
-
-    /// Returns true if the tests with the start of this one take no snapshots any more.
-    pub(super) fn is_barren(&self, spec: &TestSpec) -> bool {
-        lock(&self.barren).contains(&start_of(spec))
+        Trunks { store, jobs, idle: Mutex::default(), experiences: Mutex::default(), last_obstacle: Mutex::default() }
     }
 
     /// Returns true if a branch with the start of this test is known to have been right.
     pub(super) fn is_faithful(&self, spec: &TestSpec) -> bool {
-        lock(&self.faithful).contains(&start_of(spec))
+        self.has_had(spec, Experience::Faithful)
+    }
+
+    fn has_had(&self, spec: &TestSpec, experience: Experience) -> bool {
+        lock(&self.experiences).contains(&(start_of(spec), experience))
+    }
+
+    fn note(&self, spec: &TestSpec, experience: Experience) {
+        lock(&self.experiences).push((start_of(spec), experience));
     }
 
     /// Notes whether a branch has had the digest of its plain run.
@@ -78,7 +87,7 @@ impl Trunks {
         if !is_same {
             self.note_obstacle(spec, "a branch has differed from its plain run".to_owned());
         }
-        lock(if is_same { &self.faithful } else { &self.barren }).push(start_of(spec));
+        self.note(spec, if is_same { Experience::Faithful } else { Experience::Barren });
     }
 
     fn note_obstacle(&self, spec: &TestSpec, why: String) {
@@ -95,8 +104,8 @@ impl Trunks {
         system: &System,
         study: Study,
         folder: &RunFolder,
-    ) -> Result<Option<Report>, Failure> {
-        if study.snapshots == Snapshots::None || self.is_barren(spec) {
+    ) -> Result<Option<TrunkRun>, Failure> {
+        if study.snapshots == Snapshots::None || self.has_had(spec, Experience::Barren) {
             return Ok(None);
         }
 
@@ -108,19 +117,19 @@ impl Trunks {
             Ok(run) => run,
             Err(why) => {
                 self.note_obstacle(spec, format!("{why:#}"));
-                lock(&self.barren).push(start_of(spec));
+                self.note(spec, Experience::Barren);
                 return Ok(None);
             }
         };
 
         if let Outcome::Whole(output) = &outcome {
-            lock(&self.barren).push(start_of(spec));
+            self.note(spec, Experience::Barren);
             check_exit(output, folder.path())?;
         }
 
         let advice = || format!("cannot write in {}: {}", folder.path().display(), store::ADVICE);
         let mut report = take_report(trunk.folder().path())?;
-        report.record.is_branch = true;
+        report.record.lacks_data = true;
 
         // Such a run has to begin again, in a world that lets time pass there.
         if report.computation.is_some() && study.patience.is_none() {
@@ -128,10 +137,12 @@ impl Trunks {
         }
 
         copy_run(trunk.folder(), folder).with_context(advice)?;
-        if matches!(outcome, Outcome::Branch) && !stop.requested() && !interrupt::requested() {
+
+        let is_branch = matches!(outcome, Outcome::Branch);
+        if is_branch && !stop.requested() && !interrupt::requested() {
             self.keep(trunk);
         }
-        Ok(Some(report))
+        Ok(Some(TrunkRun { report, is_branch }))
     }
 
     /// Begins the run on the idle trunk that shares most with it, or else on a new one.
