@@ -59,7 +59,7 @@ impl Testbed {
         }
 
         for word in &mut system.command {
-            *word = word.replace("-Xmx256m", "-Xmx2g").replace("{grudge}", grudge);
+            *word = word.replace("-Xmx256m", "-Xmx2g").replace("{set:compiler-level}", "4").replace("{grudge}", grudge);
         }
 
         let connect = system.clients().asks();

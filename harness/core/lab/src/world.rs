@@ -121,7 +121,8 @@ impl World {
             BackendKind::Simulation => estimate,
             // The script prolongs the run, but not for a hold that is as long as the whole `time`.
             BackendKind::Programs | BackendKind::Processes | BackendKind::Hosts => {
-                script.iter().filter_map(|step| step.hold).max().unwrap_or_default()
+                let timed = script.iter().filter(|step| !step.ends_with_later_step());
+                timed.filter_map(|step| step.hold).max().unwrap_or_default()
             }
         }
     }

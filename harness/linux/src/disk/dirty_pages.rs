@@ -13,7 +13,7 @@ use rand::{Rng, RngExt};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::extents::{self, ExtentProperty};
-use crate::files::{is_zero, reopened};
+use crate::files::{data_of, is_zero, reopened};
 
 use crate::attic;
 
@@ -107,8 +107,9 @@ impl DirtyFile {
         // Data that was appended since is not durable, so there is nothing to remember.
         let durable = length.min(self.length);
         if to < durable {
+            let data = data_of(&self.file)?;
             for page in to / PAGE..=(durable - 1) / PAGE {
-                self.remember(page)?;
+                if is_hole(&data, page) { self.after_change(page, None) } else { self.remember(page)? }
             }
             self.cut = Some(self.cut.map_or(to, |cut| cut.min(to)));
         }
@@ -144,7 +145,6 @@ impl DirtyFile {
         let held = self.length.saturating_sub(page * PAGE).min(PAGE);
         let bytes = read_at_most(&self.file, page * PAGE, held)?;
 
-        // Most pages of a truncated log are zeros.
         Ok((!is_zero(&bytes)).then(|| bytes.into_boxed_slice()))
     }
 
@@ -238,7 +238,11 @@ impl DirtyFile {
         let mut lost = before.abs_diff(end);
 
         self.file.set_len(end)?;
-        for (page, old) in self.pages.iter().chain(&self.doomed) {
+        let data = data_of(&self.file)?;
+
+        // A page of zeros that is a hole now has nothing to restore.
+        let pages = self.pages.iter().chain(&self.doomed);
+        for (page, old) in pages.filter(|(page, old)| old.is_some() || !is_hole(&data, **page)) {
             let kept = survivors.get(page).copied().unwrap_or(0);
             let known = base.saturating_sub(page * PAGE).min(PAGE);
             lost += restore(&self.file, *page, kept, end, old.as_deref().unwrap_or_default(), known)?;
@@ -261,6 +265,12 @@ impl DirtyFile {
             }
         }
     }
+}
+
+/// Returns true if a page lies outside these parts of its file.
+fn is_hole(data: &[Range<u64>], page: u64) -> bool {
+    let next = data.partition_point(|part| part.end <= page * PAGE);
+    data.get(next).is_none_or(|part| part.start >= (page + 1) * PAGE)
 }
 
 /// Restores a page behind its first `kept` bytes, up to the file's end: `known` bytes of the old content, and then

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 use anyhow::Result;
-use rustix::fs::{FallocateFlags, SeekFrom, fallocate, seek};
-use rustix::io::Errno;
+use grudge_linux::files::{data_of, next_data};
+use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::allowance::Allowance;
 
@@ -61,23 +61,6 @@ impl Content {
         }
         clear(file, end_of_last..self.length)
     }
-}
-
-/// Returns the first part of a file from this offset on that is no hole (lseek(2)).
-fn next_data(file: &File, offset: u64) -> Result<Option<Range<u64>>> {
-    match seek(file, SeekFrom::Data(offset)) {
-        Ok(start) => Ok(Some(start..seek(file, SeekFrom::Hole(start))?)),
-        Err(Errno::NXIO) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn data_of(file: &File) -> Result<Vec<Range<u64>>> {
-    let mut all: Vec<Range<u64>> = Vec::new();
-    while let Some(data) = next_data(file, all.last().map_or(0, |last| last.end))? {
-        all.push(data);
-    }
-    Ok(all)
 }
 
 /// Makes a part of a file a hole, unless it is one.

@@ -357,6 +357,12 @@ impl Step {
         if let Trigger::Calm(time) = self.when { Some(time) } else { self.gap }
     }
 
+    /// Returns true if its fault lasts until a later step begins. Its `hold` is then only the limit for that.
+    #[must_use]
+    pub fn ends_with_later_step(&self) -> bool {
+        matches!(self.until, Some(Trigger::Next { .. }))
+    }
+
     /// Returns the time limit for its trigger.
     #[must_use]
     pub fn patience(&self) -> Duration {

@@ -10,6 +10,7 @@ use grudge_testbed::finding::CheckId;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::episodes::TimeScale;
 use grudge_testbed::nemesis::episodes::cues::Cues;
+use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::functions::FunctionRow;
 use grudge_workloads::check::FailureClass;
@@ -103,8 +104,8 @@ impl Essence {
     /// Describes the run in one line, for the log.
     pub(super) fn outline(&self, source: Option<SourceName>) -> String {
         let source = source.map_or("no source".to_owned(), |source| source.to_string());
-        let injected = self.schedule.faults.iter().filter_map(|fault| fault.done.as_ref());
-        let faults = Vec::from_iter(injected.map(ToString::to_string)).join(", ");
+        let dated = |fault: &RecordedFault| Some(format!("{} at {:.1} s", fault.done.as_ref()?, fault.start));
+        let faults = Vec::from_iter(self.schedule.faults.iter().filter_map(dated)).join(", ");
         let findings = Vec::from_iter(self.symptoms.iter().map(ToString::to_string)).join(", ");
 
         format!(
