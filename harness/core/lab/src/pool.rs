@@ -93,8 +93,13 @@ impl Pool {
                 let running = drawn - absorbed - waiting.len();
                 let has_room = running < self.threads && waiting.len() < self.max_waiting;
 
-                // Threads get their tasks first, so that none is idle while a result is absorbed.
-                if has_room && let Some(task) = work.next() {
+                // Threads get their tasks first, so that none is idle while a result is absorbed. But a task that is worth
+                // giving up is not begun before a result that may make it needless.
+                let absorbs_first = self.gives_up_tasks && waiting.contains_key(&absorbed);
+                if has_room
+                    && !absorbs_first
+                    && let Some(task) = work.next()
+                {
                     if threads == running {
                         thread::Builder::new()
                             .spawn_scoped(scope, || serve(&tasks, &result_sender, &stop))

@@ -65,7 +65,7 @@ pub(crate) fn poll(
         entry.revents = match world.description(call, Fd(entry.fd)) {
             Ok(description) => {
                 sources.push(description.source());
-                (world.readiness(call, &description) & (entry.events as u32 | events::ALWAYS)) as i16
+                (world.readiness(call.thread, &description) & (entry.events as u32 | events::ALWAYS)) as i16
             }
             Err(CallError::Errno(_)) => libc::POLLNVAL,
             Err(halt) => return Err(halt),
@@ -105,7 +105,7 @@ pub(crate) fn select(
             let description = world.description(call, Fd(descriptor as i32))?;
             sources.push(description.source());
             ready[descriptor / 64] |=
-                u64::from(world.readiness(call, &description) & selected != 0) << (descriptor % 64);
+                u64::from(world.readiness(call.thread, &description) & selected != 0) << (descriptor % 64);
         }
         answers.push((set, ready));
     }
@@ -198,7 +198,7 @@ pub(crate) fn wait_on_epoll(
     let epoll = instance.epoll().ok_or(Errno::EINVAL)?;
     epoll.borrow_mut().note_wait(quick_poll::can_come_from(world.processes.thread(call.thread).registers()));
 
-    let events = epoll.borrow_mut().take(most as usize, |description| world.readiness(call, description));
+    let events = epoll.borrow_mut().take(most as usize, |description| world.readiness(call.thread, description));
     if events.is_empty() {
         return Ok(match await_events(&mut world.scheduler, call, &[instance.source()], deadline, mask) {
             Outcome::Wait(wait) => Outcome::Wait(Wait { ends_at_stop: true, ..wait }),

@@ -90,8 +90,22 @@ impl Epoll {
     }
 
     /// Returns true if a quick poll could miss an event. `is_stale` says that changes of streams have not been marked yet.
-    pub(crate) fn must_see_polls(&self, is_stale: bool) -> bool {
-        self.has_quick_polls != Some(false) && (is_stale || !self.marked.is_empty())
+    pub(crate) fn must_see_polls(&mut self, is_stale: bool, readiness: impl Fn(&Description) -> u32) -> bool {
+        if self.has_quick_polls == Some(false) {
+            return false;
+        }
+
+        // Each call has three stops while polls are seen, and a program that starts may not look at its items for long.
+        while let Some(key) = self.marked.front() {
+            let item = self.items.get_mut(key).expect("an item that is removed loses its mark");
+            if item.events(&readiness) != 0 {
+                return true;
+            }
+
+            item.is_marked = false;
+            self.marked.pop_front();
+        }
+        is_stale
     }
 
     pub(crate) fn has_event(&mut self, readiness: impl Fn(&Description) -> u32) -> bool {

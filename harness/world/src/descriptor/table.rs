@@ -125,10 +125,10 @@ impl Table {
 
     /// Returns true if the filter must not answer [quick polls](crate::arch::quick_poll) now. `is_stale` says that
     /// changes of streams have not been marked yet.
-    pub(crate) fn must_see_polls(&self, is_stale: bool) -> bool {
+    pub(crate) fn must_see_polls(&self, is_stale: bool, readiness: impl Fn(&Description) -> u32) -> bool {
         let epolls = self.epolls.borrow();
         let mut instances = epolls.iter().filter_map(Weak::upgrade);
-        instances.any(|it| it.epoll().is_some_and(|epoll| epoll.borrow().must_see_polls(is_stale)))
+        instances.any(|it| it.epoll().is_some_and(|epoll| epoll.borrow_mut().must_see_polls(is_stale, &readiness)))
     }
 
     /// Returns the record of a file that has a known descriptor. Nothing else keeps that of one without a name.

@@ -15,6 +15,7 @@ use crate::abi::Fd;
 use crate::calls::{Call, CallError};
 use crate::descriptor::{Closed, Description, Kind, OnDisk, OpenFile, Stream, Text, events, hidden_flags, path_of};
 use crate::kernel_files;
+use crate::process::ThreadId;
 
 /// The devices of `/dev/random` and `/dev/urandom`, and that of `/dev/ptmx`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
@@ -97,18 +98,18 @@ impl World {
         Kind::File(OpenFile { copy, inode, on_disk, hidden_flags, listing: RefCell::new(None) })
     }
 
-    /// Returns the events that a description has for the caller.
-    pub(crate) fn readiness(&self, call: &Call, description: &Description) -> u32 {
+    /// Returns the events that a description has for a thread.
+    pub(crate) fn readiness(&self, thread: ThreadId, description: &Description) -> u32 {
         match &description.kind {
             Kind::File(_) | Kind::Text(_) | Kind::Random | Kind::Device => events::READABLE | events::WRITABLE,
             Kind::Stream(stream) => stream.readiness(),
             Kind::Socket(socket) => self.network.readiness(*socket),
             Kind::Netlink(answers) => readable_if(!answers.borrow().is_empty()) | events::WRITABLE,
-            Kind::Epoll(epoll) => readable_if(epoll.borrow_mut().has_event(|other| self.readiness(call, other))),
+            Kind::Epoll(epoll) => readable_if(epoll.borrow_mut().has_event(|other| self.readiness(thread, other))),
             Kind::Counter { value, .. } if value.get() == u64::MAX - 1 => events::READABLE,
             Kind::Counter { value, .. } => readable_if(value.get() > 0) | events::WRITABLE,
             Kind::Timer(timer) => readable_if(self.timers.has_expired(*timer)),
-            Kind::Signals(mask) => readable_if(self.processes.thread(call.thread).has_pending_signal(mask.get())),
+            Kind::Signals(mask) => readable_if(self.processes.thread(thread).has_pending_signal(mask.get())),
         }
     }
 

@@ -87,7 +87,8 @@ impl World {
         let is_of_harness = self.machines.is_harness(process.machine());
         let can_be_interrupted = !is_of_harness && !executes && !thread.last_call_is_among(arch::calls::FORKS);
 
-        let must_see_polls = process.descriptors().must_see_polls(self.streams.is_touched());
+        let must_see_polls =
+            process.descriptors().must_see_polls(self.streams.is_touched(), |it| self.readiness(id, it));
         let resume: Resume = if must_see_polls { Tracee::resume_to_edge } else { Tracee::resume };
         let mut watchdog = Watchdog::new(tracee, self.patience(is_of_harness));
 

@@ -220,7 +220,18 @@ impl Cutoff {
 
 impl Try {
     fn of(trial: Trial, goal: &Goal, tolerated: Option<&UndecidedChecks>) -> Try {
-        if goal.is_met_by(&trial) {
+        let has_failed = goal.is_met_by(&trial);
+        tracing::debug!(
+            "a try has {} after {:.2} s: {} steps on {} for {:#}, seed {}",
+            if has_failed { "failed" } else { "not failed" },
+            trial.took.as_secs_f64(),
+            trial.spec.script.len(),
+            trial.spec.nodes_and_workers(),
+            trial.spec.time,
+            trial.spec.seed,
+        );
+
+        if has_failed {
             let counts = tolerated.is_none_or(|checks| checks.cover(trial.judgements()));
             if counts { Try::Failed(Box::new(trial)) } else { Try::Discounted }
         } else if symptom::doubt(trial.judgements(), &Symptom::of_trial(&trial)).is_some() {

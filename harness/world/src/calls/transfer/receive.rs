@@ -75,7 +75,7 @@ impl Reading<'_> {
                 }
             }
 
-            Kind::Signals(_) if world.readiness(self.call, description) == 0 => self.wait(&world.network),
+            Kind::Signals(_) if world.readiness(self.call.thread, description) == 0 => self.wait(&world.network),
             Kind::Signals(_) => self.read_and_edit(hide_times_of_children),
 
             Kind::Counter { .. } | Kind::Timer(_) if transfer.length() < size_of::<u64>() => Err(Errno::EINVAL.into()),

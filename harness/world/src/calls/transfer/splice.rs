@@ -116,7 +116,7 @@ fn await_ends(
             return Err(Errno::EBADF);
         }
 
-        if world.readiness(call, description) & (event | events::ALWAYS) == 0 {
+        if world.readiness(call.thread, description) & (event | events::ALWAYS) == 0 {
             // The flag is only about pipes.
             let flags = if pipe.is_some() && flags.value() & NO_WAIT != 0 { libc::MSG_DONTWAIT } else { 0 };
             return Ok(Some(await_ready(&world.network, call, description, flags, event)));
