@@ -222,13 +222,13 @@ impl Try {
     fn of(trial: Trial, goal: &Goal, tolerated: Option<&UndecidedChecks>) -> Try {
         let has_failed = goal.is_met_by(&trial);
         tracing::debug!(
-            "a try has {} after {:.2} s: {} steps on {} for {:#}, seed {}",
+            "a try has {} after {:.2} s: {} for {:#}, seed {}, steps {}",
             if has_failed { "failed" } else { "not failed" },
             trial.took.as_secs_f64(),
-            trial.spec.script.len(),
             trial.spec.nodes_and_workers(),
             trial.spec.time,
             trial.spec.seed,
+            trial.spec.script.len(),
         );
 
         if has_failed {

@@ -25,6 +25,7 @@
 //! A test is never made larger temporarily in order to become smaller later.
 
 pub(super) mod attempts;
+mod edit;
 mod episodes;
 mod failed_run;
 mod file;

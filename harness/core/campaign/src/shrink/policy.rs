@@ -91,6 +91,12 @@ impl Policy {
         self.method == Method::Statistical && !self.is_of_search
     }
 
+    /// Returns true if an [edit](super::edit) that was rejected gets further seeds only once it fails with its own. A search
+    /// needs all those runs, since it explains a defect by them.
+    pub(super) fn screens_old_edits(self) -> bool {
+        self.method == Method::Exact && !self.is_cheap && !self.is_of_search
+    }
+
     /// Returns the most candidates that are run together. Of these, the one that fails most often is chosen.
     pub(super) fn rivals(self) -> usize {
         if self.method == Method::Statistical && self.is_of_search { RIVALS_IN_A_SEARCH } else { 1 }

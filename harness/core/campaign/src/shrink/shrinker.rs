@@ -15,6 +15,7 @@ use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
 use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
+use super::edit::Edit;
 use super::policy::{Demand, Measurement, Method, Origin, Policy};
 use super::shrunk_test::RELIABLE;
 use super::time_limit::TimeLimit;
@@ -39,6 +40,8 @@ pub struct Shrinker {
     accepted: Vec<Accepted>,
     /// The candidates that have not replaced the last of those.
     rejected: Vec<Rejected>,
+    /// The edits of all candidates that were rejected, if they are screened.
+    old_edits: Vec<Edit>,
     /// The number of the last rivals that have failed only in runs that do not count.
     discounted: usize,
 }
@@ -77,6 +80,7 @@ impl Shrinker {
             time,
             accepted: Vec::new(),
             rejected: Vec::new(),
+            old_edits: Vec::new(),
             discounted: 0,
         }
     }
@@ -251,6 +255,33 @@ impl Shrinker {
         attempts.run_if(tests, &mut |test| time.start(test.time))
     }
 
+    /// Returns the edit of a candidate, if those are screened.
+    fn edit_of(&self, candidate: &TestSpec) -> Option<Edit> {
+        let last = self.last_failure().filter(|_| self.policy.screens_old_edits())?;
+        Some(Edit::between(&last.spec, candidate))
+    }
+
+    /// Returns false for a candidate that is not worth all its tries.
+    fn passes_screening(&mut self, candidate: &TestSpec) -> Result<bool, Failure> {
+        if self.edit_of(candidate).is_none_or(|edit| !self.old_edits.contains(&edit)) {
+            return Ok(true);
+        }
+        if self.rejected.iter().any(|rejected| rejected.test == *candidate) {
+            return Ok(false);
+        }
+
+        let usual = std::mem::replace(&mut self.demand, Demand::OWN_SEED);
+        let outcomes = self.try_in_time(slice::from_ref(candidate), Cutoff::AT_FIRST_FAILURE);
+        self.demand = usual;
+
+        let outcome = outcomes?.remove(0);
+        let has_failed = outcome.first_failure.is_some();
+        if !has_failed {
+            self.rejected.push(Rejected { test: candidate.clone(), checked_tries: outcome.checked_tries() });
+        }
+        Ok(has_failed)
+    }
+
     fn accept(&mut self, candidate: Accepted) {
         // Only further runs can lead back to a larger candidate, and the run of each may hold a whole history.
         if self.policy.method == Method::Exact {
@@ -357,6 +388,13 @@ impl CandidateRunner for Shrinker {
 
     fn best_of(&mut self, rivals: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
         let tests: Vec<TestSpec> = rivals.iter().map(|candidate| self.without_late_steps(candidate)).collect();
+        if let [test] = &tests[..]
+            && !self.passes_screening(test)?
+        {
+            self.discounted = 0;
+            return Ok(None);
+        }
+
         let cutoff = self.demand.cutoff(self.accepted.last().map_or(0, |last| last.tries.failed));
         let mut outcomes = self.try_in_time(&tests, cutoff)?;
         self.discounted = outcomes.iter().filter(|outcome| outcome.is_discounted()).count();
@@ -372,6 +410,7 @@ impl CandidateRunner for Shrinker {
         }
 
         for (test, outcome) in tests.into_iter().zip(&outcomes) {
+            self.old_edits.extend(self.edit_of(&test).filter(|_| outcome.refusal.is_none()));
             self.rejected.push(Rejected { test, checked_tries: outcome.checked_tries() });
         }
 
