@@ -6,13 +6,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nix::libc;
 use nix::sys::eventfd::{EfdFlags, EventFd};
+use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::Interest;
@@ -108,6 +109,8 @@ pub enum BranchPoint {
     Start,
     /// The trigger of the step with this index in the script has fired, and its fault is about to be injected.
     Step(usize),
+    /// The history has this time, and the run is about to leave its test.
+    Departure(Duration),
 }
 
 /// The ways in which a world has treated programs worse than Linux would have, each as a sentence. Most programs cope
@@ -244,6 +247,18 @@ fn exchange(request: &Request) -> io::Result<Vec<u8>> {
     // SAFETY: the world has written so many bytes.
     unsafe { answer.set_len(length) };
     Ok(answer)
+}
+
+/// Waits for exactly this time. The timers of tokio are rounded up to milliseconds, in which nodes do a lot.
+pub async fn sleep_exactly(time: Duration) -> io::Result<()> {
+    let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK)?;
+
+    // A time of zero would disarm it.
+    timer.set(Expiration::OneShot(time.max(Duration::from_nanos(1)).into()), TimerSetTimeFlags::empty())?;
+
+    // SAFETY: the descriptor is owned, and never changes.
+    let timer = unsafe { AsyncFd::register_with_interest(timer.as_fd().try_clone_to_owned()?, Interest::READABLE) }?;
+    timer.readable().await.map(drop)
 }
 
 /// The events of a topic, from the moment of its creation. The harness handles each before any node makes another call.

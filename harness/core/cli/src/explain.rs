@@ -26,7 +26,7 @@ Example:
   grudge explain store/sim-raft-register/latest
 
 The run is repeated with fewer and fewer of its faults, until a smallest set is left that still shows the violation. \
-That set is written to explained.toml in the run's folder. A run of simulated replicas is also continued from many of its \
+That set is written to explained.toml in the run's folder. A simulated run is also continued from many of its \
 moments with other random choices, to find the event at which the violation became likely.
 
 Exit codes: 0 the explanation was written, 2 the violation did not come back in time, 254 bad arguments, 255 grudge \
@@ -80,7 +80,8 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
     let on_progress = &|Progress { faults, all_faults, runs }| {
         status.set_step(format!("trying {faults} of {}, after {}", counted(all_faults, "fault"), counted(runs, "run")));
     };
-    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path(), on_progress };
+    let on_odds = &|| status.set_step("continuing the run from many of its moments".to_owned());
+    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path(), on_progress, on_odds };
     let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, inquiry)?;
     drop(status);
 

@@ -1,20 +1,24 @@
-//! Runs that show every step of their nodes, and can be repeated up to a moment and continued otherwise.
+//! Runs that can be repeated up to a moment and continued otherwise.
 
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
 
-use super::{Branch, Budget, Job, Lab, Study, Trial};
+use super::{Branch, Budget, Job, Lab, Snapshots, Study, Trial, World};
 
 /// The access to such runs, which only [some labs](Lab::branching) give.
 pub struct Branching(pub(super) Lab);
 
 impl Branching {
-    /// Runs a test, and keeps all that its nodes do.
+    pub fn world(&self) -> World {
+        self.0.world()
+    }
+
+    /// Runs a test, and keeps all that can be seen of its nodes.
     pub fn watch(&mut self, spec: &TestSpec) -> Result<Trial, Failure> {
         self.0.run_one(job(spec, Study { keeps_activity: true, ..Study::default() }))
     }
 
-    /// Does the same, and checks all invariants after each step.
+    /// Does the same, and checks all invariants after each step, if its world [has any](World::checks_replicas).
     pub fn audit(&mut self, spec: &TestSpec) -> Result<Trial, Failure> {
         self.0.run_one(job(spec, Study { audits_each_step: true, ..Study::default() }))
     }
@@ -32,6 +36,8 @@ impl Branching {
     }
 }
 
+/// No finding comes of these runs, so none that fails is made again without snapshots.
 fn job(spec: &TestSpec, study: Study) -> Job {
+    let study = Study { snapshots: Snapshots::AtStart, trusts_branch: true, ..study };
     Job { study, ..Job::from(spec.clone()) }
 }

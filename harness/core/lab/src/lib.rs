@@ -150,12 +150,9 @@ impl Lab {
         Some(Lab::new(BackendKind::Processes, None, simulator.folders()?))
     }
 
-    /// Returns the access to runs that can branch. Only those of state machines can.
+    /// Returns the access to runs that can branch. Only those that repeat exactly can.
     pub fn branching(&self) -> Option<Branching> {
-        if self.world().backend() != BackendKind::Simulation {
-            return None;
-        }
-        Some(Branching(self.another()))
+        self.world().repeats_exactly().then(|| Branching(self.another()))
     }
 
     /// Lets its runs write to standard error as a single run does. They are silent otherwise, since there are so many.

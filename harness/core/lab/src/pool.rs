@@ -168,3 +168,38 @@ fn absorb<T>(work: &mut dyn Work<'_, T>, result: thread::Result<T>) -> Result<()
 fn unwound<T>(result: thread::Result<T>) -> T {
     result.unwrap_or_else(|panic| panic::resume_unwind(panic))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Work that is over with its first result.
+    #[derive(Default)]
+    struct OneResult {
+        drawn: usize,
+        is_over: bool,
+    }
+
+    impl<'a> Work<'a, ()> for OneResult {
+        fn next(&mut self) -> Option<Task<'a, ()>> {
+            self.drawn += 1;
+            Some(Box::new(|_| ()))
+        }
+
+        fn absorb(&mut self, (): ()) -> Result<(), Failure> {
+            self.is_over = true;
+            Ok(())
+        }
+
+        fn is_over(&self) -> bool {
+            self.is_over
+        }
+    }
+
+    #[test]
+    fn no_costly_task_begins_after_the_result_that_ends_the_work() {
+        let mut work = OneResult::default();
+        Pool { threads: 1, max_waiting: 16, gives_up_tasks: true }.run(&mut work).expect("nothing fails");
+        assert_eq!(work.drawn, 1);
+    }
+}

@@ -189,7 +189,7 @@ impl PreparedRun {
             // sentinel does.
             roaming: system.clients().has_program() || system.protocol.is_some_and(Protocol::follows_leader),
             concurrency: spec.concurrency,
-            scheduler: branch::before_steps(scheduler, &folder),
+            scheduler: branch::before_steps(scheduler, &folder).with_departure(branch::departure(&spec, &folder)),
             seed: spec.seed,
             time: spec::to_std(spec.time),
             recovery: spec.time_to_recover(),

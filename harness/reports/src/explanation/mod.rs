@@ -18,7 +18,7 @@ const FILE_NAME: &str = "explanation.json";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "method")]
 pub enum Explanation {
-    /// In simulation: its probability over time under each remedy, the more telling curve first.
+    /// For state machines: its probability over time under each remedy, the more telling curve first.
     Odds {
         curves: Vec<Curve>,
         /// The step that has most likely gone wrong, if anything points at one.
@@ -119,14 +119,21 @@ impl Explanation {
         }
     }
 
+    /// Returns the probability of the violation over time, under each remedy that was tried.
+    pub fn curves(&self) -> &[Curve] {
+        match self {
+            Explanation::Odds { curves, .. } | Explanation::Needs(Needs { curves, .. }) => curves,
+        }
+    }
+
     /// Returns it as lines of text.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if let Explanation::Odds { curves, wrong_step, .. } = self {
+        if let Explanation::Odds { wrong_step, .. } = self {
             lines.extend(wrong_step.iter().flat_map(WrongStep::lines));
-            lines.extend(curves.iter().flat_map(Curve::lines));
         }
 
+        lines.extend(self.curves().iter().flat_map(Curve::lines));
         lines.extend(self.needs().into_iter().flat_map(Needs::lines));
         lines
     }

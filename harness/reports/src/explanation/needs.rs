@@ -25,6 +25,9 @@ pub struct Needs {
     /// while all others stayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
+    /// For simulated programs: the odds of the run itself, the more telling curve first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub curves: Vec<super::Curve>,
 }
 
 /// A fault or a setting of a test, with the runs without it.

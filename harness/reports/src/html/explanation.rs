@@ -14,9 +14,11 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     html! {
         section {
             h2 { "What had to happen" }
-            @if let Explanation::Odds { curves, wrong_step, .. } = &explanation {
+            @if let Explanation::Odds { wrong_step, .. } = &explanation {
                 @for line in wrong_step.iter().flat_map(WrongStep::lines) { p { (sentence(&capitalized(&line))) "." } }
-                @for curve in curves { (odds(run, curve)) }
+            }
+            @if !explanation.curves().is_empty() {
+                @for curve in explanation.curves() { (odds(run, curve)) }
                 p.quiet { "Each continuation has other delays, losses and effects of crashes." }
             }
             @if let Some(found) = explanation.needs() { (needs(found)) }

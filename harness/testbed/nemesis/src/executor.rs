@@ -223,29 +223,40 @@ impl FaultExecutor {
         self.report.unhealed.is_none()
     }
 
-    /// Injects a fault that is not in the schedule, and ends it as soon as it is proven. Returns false if it
-    /// has not ended as it should.
-    pub(super) async fn inject_and_end(
+    /// Injects a fault that is not in the schedule, and waits for its proof. Returns none if it has not begun.
+    pub(super) async fn inject(
         &mut self,
         number: usize,
         fault: &Fault,
         log: &mut impl FaultLog,
-    ) -> Result<bool> {
-        let measured = |phase, outcome| Measured::at_once(phase, fault.kind(), outcome);
-
+    ) -> Result<Option<BegunFault>> {
         log.write(NemesisEvent::invoke(Phase::Start, fault)).await?;
-        let begun = match self.backend.begin(fault, &mut self.rng).await {
-            Ok(begun) => begun,
-            Err(error) => return self.record_as(number, &measured(Phase::Start, Err(error)), log).await.map(|_| false),
+        let (begun, outcome) = match self.backend.begin(fault, &mut self.rng).await {
+            Ok(begun) => {
+                let receipt = begun.proof.clone().receipt().await;
+                (Some(begun), receipt)
+            }
+            Err(error) => (None, Err(error)),
         };
-        let beginning = begun.proof.clone().receipt().await;
-        self.record_as(number, &measured(Phase::Start, beginning), log).await?;
 
+        self.record_as(number, &Measured::at_once(Phase::Start, fault.kind(), outcome), log).await?;
+        Ok(begun)
+    }
+
+    /// Ends such a fault. Returns false if it has not ended as it should.
+    pub(super) async fn end_injected(
+        &mut self,
+        number: usize,
+        begun: BegunFault,
+        log: &mut impl FaultLog,
+    ) -> Result<bool> {
+        let kind = begun.fault.kind();
         log.write(NemesisEvent::invoke(Phase::Stop, &begun.fault)).await?;
+
         let end = async { self.backend.end(begun).await?.receipt().await }.await;
         let has_ended = end.is_ok();
 
-        self.record_as(number, &measured(Phase::Stop, end), log).await?;
+        self.record_as(number, &Measured::at_once(Phase::Stop, kind, end), log).await?;
         Ok(has_ended)
     }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use futures::future::{BoxFuture, poll_immediate};
 use grudge_clients::worker::Overtime;
-use grudge_cluster::fault::FaultError;
+use grudge_cluster::fault::{BegunFault, Fault, FaultError};
 use grudge_console::stop::Stop;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -26,6 +26,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 mod backend;
+mod departure;
 pub mod episodes;
 mod executor;
 mod fault_set;
@@ -45,6 +46,8 @@ mod time_range;
 mod watches;
 
 pub use backend::Backend;
+pub use departure::Departure;
+use departure::PendingDeparture;
 use executor::FaultTaskResult;
 pub use executor::{FaultExecutor, FaultLog, FaultTask};
 pub use fault_set::{FaultSelector, FaultSet, points};
@@ -66,6 +69,8 @@ use watches::Watches;
 const PLAN_STREAM: u64 = 1;
 const TARGET_STREAM: u64 = 2;
 const EPISODE_STREAM: u64 = 3;
+/// The number of the crash of a departure in the history. Those of the schedule begin with 1.
+const UNSCHEDULED: usize = 0;
 /// Interval between two looks for crashed nodes.
 const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time for which clients go on after a script that has ended late, so that they see what its last step has done.
@@ -150,6 +155,10 @@ struct NemesisState {
     awaits_script: bool,
     /// Number of times that a node became leader.
     leaders: watch::Receiver<u64>,
+    departure: PendingDeparture,
+    /// The crash of the departure, until it has begun, and from then on until all other faults have ended.
+    due_crash: Option<Fault>,
+    last_crash: Option<BegunFault>,
 }
 
 impl Nemesis {
@@ -162,8 +171,11 @@ impl Nemesis {
         Box::pin(self.follow(scheduler))
     }
 
-    async fn follow(mut self, scheduler: FaultScheduler) -> Result<NemesisReport> {
+    async fn follow(mut self, mut scheduler: FaultScheduler) -> Result<NemesisReport> {
         let mut state = NemesisState {
+            departure: PendingDeparture::new(scheduler.take_departure(), self.start),
+            due_crash: None,
+            last_crash: None,
             executor: FaultExecutor::new(Arc::clone(&self.cluster), scheduler, self.seed),
             working: JoinSet::new(),
             deferred: Vec::new(),
@@ -174,6 +186,11 @@ impl Nemesis {
         };
 
         loop {
+            // It comes first, since the end of another fault may let a disk save its data.
+            if let Some(crash) = state.due_crash.take() {
+                state.last_crash = state.executor.inject(UNSCHEDULED, &crash, &mut self).await?;
+            }
+
             let ending = Instant::now() >= self.latest_end() || self.is_cut_short();
             if ending {
                 state.executor.scheduler.end();
@@ -196,6 +213,7 @@ impl Nemesis {
                     None => return Err(anyhow!("the nemesis waits for a fault that is lost; this is a bug in grudge")),
                 },
                 Decision::Wait(wait) => self.wait(wait, &mut state).await?,
+                Decision::Done if state.last_crash.is_some() => self.end_last_crash(&mut state).await?,
                 Decision::Done if ending => break,
 
                 // A script that is over early does not end the run.
@@ -209,6 +227,13 @@ impl Nemesis {
         Ok(state.executor.into_report())
     }
 
+    async fn end_last_crash(&mut self, state: &mut NemesisState) -> Result<()> {
+        if let Some(crash) = state.last_crash.take() {
+            state.executor.end_injected(UNSCHEDULED, crash, self).await?;
+        }
+        Ok(())
+    }
+
     /// Makes the [restarts](last_restart) that the system needs before it can recover.
     async fn restart_after_disk_errors(&mut self, executor: &mut FaultExecutor) -> Result<()> {
         let Some(system) = self.cluster.nodes_observer().and_then(|observer| observer.system.as_ref()) else {
@@ -218,7 +243,12 @@ impl Nemesis {
         let schedule = executor.scheduler.schedule();
         for (number, stop) in (schedule.faults.len() + 1..).zip(last_restart::stops(system, schedule)) {
             // No further node goes down while one has not come back.
-            if self.is_cut_short() || !executor.inject_and_end(number, &stop, self).await? {
+            if self.is_cut_short() {
+                break;
+            }
+
+            let Some(stop) = executor.inject(number, &stop, self).await? else { break };
+            if !executor.end_injected(number, stop, self).await? {
                 break;
             }
         }
@@ -299,6 +329,11 @@ impl Nemesis {
             Ok(()) = state.leaders.changed() => None,
             done = state.working.join_next(), if !state.working.is_empty() => done,
             Some(observed) = state.watches.next() => Some(observed),
+            crash = state.departure.come() => {
+                state.executor.scheduler.end();
+                state.due_crash = crash;
+                None
+            }
             process = self.cluster.wait_until_stopped(), if !state.executor.holds_process() => {
                 state.executor.halted(&process.node, Some(&process));
                 None

@@ -125,6 +125,7 @@ pub struct FaultScheduler {
     spare_patience: Duration,
     schedule: Schedule,
     on_step: Option<OnStep>,
+    departure: Option<crate::Departure>,
 }
 
 impl FaultScheduler {

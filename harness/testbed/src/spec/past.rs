@@ -29,8 +29,16 @@ pub struct Start {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Past {
     start: Start,
-    /// Absent at the start.
-    run: Option<RunSoFar>,
+    run: Run,
+}
+
+/// What has happened since the start.
+#[derive(Clone, Debug, PartialEq)]
+enum Run {
+    NotBegun,
+    ToStep(Box<RunSoFar>),
+    /// Any part of this test may have had an effect.
+    ToDeparture(Box<TestSpec>),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -72,14 +80,19 @@ impl TestSpec {
         (self.past(point) == other.past(point)).then_some(step)
     }
 
-    /// Returns what a simulation of its programs depends on until a point; none if that is the whole test.
+    /// Returns what a simulation of its programs depends on until a point; none if no other test can share that.
     #[must_use]
     pub fn past(&self, point: BranchPoint) -> Option<Past> {
         // A world has its own network, and clients start later.
         let mut start = self.start();
         start.preparations.retain(|preparation| *preparation == Preparation::DiskLayer);
 
-        let BranchPoint::Step(step) = point else { return Some(Past { start, run: None }) };
+        let step = match point {
+            BranchPoint::Start => return Some(Past { start, run: Run::NotBegun }),
+            BranchPoint::Departure(_) => return Some(Past { start, run: Run::ToDeparture(Box::new(self.clone())) }),
+            BranchPoint::Step(step) => step,
+        };
+
         let run = RunSoFar {
             without_script: TestSpec { script: Vec::new(), ..self.clone() },
             script: Prefix::of(&self.script, step)?,
@@ -88,7 +101,7 @@ impl TestSpec {
         };
 
         start.preparations.extend(self.preparations().take(&Preparation::ClientProcesses));
-        Some(Past { start, run: Some(run) })
+        Some(Past { start, run: Run::ToStep(Box::new(run)) })
     }
 }
 

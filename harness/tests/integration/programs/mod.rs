@@ -2,6 +2,7 @@
 #![cfg(target_arch = "x86_64")]
 
 mod command;
+mod explain;
 mod files;
 mod search;
 mod snapshots;

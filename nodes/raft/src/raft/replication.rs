@@ -75,15 +75,18 @@ impl Progress {
         }
     }
 
-    /// Fills an empty list with the messages to send to the follower now.
-    fn next_messages(&mut self, log: &RaftLog, commit: Index, round: u64, bodies: &mut Vec<MessageBody>) {
+    /// Passes on the messages to send to the follower now.
+    fn send_news(&mut self, log: &RaftLog, commit: Index, round: u64, mut send: impl FnMut(MessageBody)) {
+        let mut has_sent = false;
+
         // The follower's next entry was compacted away, so it gets the snapshot (§7).
         if self.next <= log.base().index {
             let snapshot = log.snapshot().expect("a log that does not begin at 1 has a snapshot").clone();
             self.next = snapshot.last.index + 1;
             self.mode = ProgressMode::Probe;
             self.offer_pause = OfferPause::AFTER_OFFER;
-            bodies.push(MessageBody::Install { snapshot, roster: log.rosters.base().clone(), round });
+            send(MessageBody::Install { snapshot, roster: log.rosters.base().clone(), round });
+            has_sent = true;
         }
 
         // Batches are pipelined: `next` moves on before the reply (dissertation §10.2.2). If one is lost, the follower
@@ -99,18 +102,20 @@ impl Progress {
 
             let prev = position_before(log, self.next);
             self.next += entries.len() as Index;
-            bodies.push(MessageBody::Append { prev, entries, commit, round });
+            send(MessageBody::Append { prev, entries, commit, round });
+            has_sent = true;
         }
 
         // A message without entries is the heartbeat (§5.2). It also probes for the common prefix, and spreads a new
         // commit index or read round.
         let news = LeaderNews { commit, round };
-        if bodies.is_empty() && (self.heartbeat_due || self.last_sent < news) {
+        if !has_sent && (self.heartbeat_due || self.last_sent < news) {
             let prev = position_before(log, self.next);
-            bodies.push(MessageBody::Append { prev, entries: Vec::new(), commit, round });
+            send(MessageBody::Append { prev, entries: Vec::new(), commit, round });
+            has_sent = true;
         }
 
-        if !bodies.is_empty() {
+        if has_sent {
             self.last_sent = news;
             self.heartbeat_due = false;
         }
@@ -282,13 +287,11 @@ impl Raft {
         }
 
         let round = leadership.reads.round;
-        let mut bodies = Vec::new();
 
         for (&to, progress) in &mut leadership.followers {
-            progress.next_messages(log, *commit, round, &mut bodies);
-            for body in bodies.drain(..) {
+            progress.send_news(log, *commit, round, |body| {
                 output.push_before_write(RaftEffect::Send { to, message: RaftMessage { term: *term, member, body } });
-            }
+            });
         }
     }
 

@@ -11,19 +11,24 @@ use grudge_testbed::fault::{Fault, FaultKind};
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 
+use super::signs::{self, Sign};
 use crate::shrink::node_id;
 
 /// All that has happened in a run.
 pub(super) struct Course {
-    pub(super) activity: Vec<Activity>,
+    /// The steps of state machines.
+    activity: Vec<Activity>,
+    /// What was seen of programs instead.
+    signs: Vec<Sign>,
     pub(super) schedule: Schedule,
 }
 
 impl Course {
-    /// Takes the steps of a run of state machines. On their clock, its history begins at `start`.
+    /// Takes what a run has shown of its nodes. On their clock, its history begins at `start`.
     pub(super) fn of(trial: &mut Trial, start: Duration) -> Result<Course, Failure> {
-        let Observations::Steps(activity) = trial.take_observations() else {
-            unreachable!("a world that can branch shows every step")
+        let (activity, signs) = match trial.take_observations() {
+            Observations::Steps(activity) => (activity, Vec::new()),
+            Observations::Signs { lanes, .. } => (Vec::new(), signs::of(trial.history()?.as_ref(), &lanes)),
         };
 
         let mut schedule = trial.schedule()?;
@@ -31,7 +36,18 @@ impl Course {
             fault.start += start.as_secs_f64();
             fault.stop = fault.stop.map(|stop| stop + start.as_secs_f64());
         }
-        Ok(Course { activity, schedule })
+        Ok(Course { activity, signs, schedule })
+    }
+
+    /// Returns the times at which anything has happened, in order.
+    pub(super) fn times(&self) -> Vec<Duration> {
+        let of_faults = self.schedule.faults.iter().flat_map(|fault| [Some(fault.start), fault.stop]).flatten();
+        let of_nodes = self.activity.iter().map(|activity| activity.at).chain(self.signs.iter().map(|sign| sign.at));
+
+        let mut times: Vec<Duration> = of_faults.map(time).chain(of_nodes).chain([Duration::ZERO]).collect();
+        times.sort_unstable();
+        times.dedup();
+        times
     }
 
     pub(super) fn until(&self, at: Duration) -> &[Activity] {
@@ -74,8 +90,13 @@ pub(super) fn describe(run: &Course, at: Duration) -> String {
 pub(super) fn describe_step(run: &Course, at: Duration, suspect: Option<NodeId>) -> String {
     let past = run.until(at);
     let of_suspect = past.iter().rev().take_while(|it| it.at == at).find(|it| Some(it.node) == suspect);
-    let Some(Activity { node, .. }) = of_suspect.or(past.last()) else { return "the run began".to_owned() };
-    let step = format!("{node}{} {}", role(*node, past, at), listed(last_step(*node, past)));
+    let step = match (of_suspect.or(past.last()), run.signs.iter().find(|sign| sign.at == at)) {
+        (Some(Activity { node, .. }), _) => {
+            format!("{node}{} {}", role(*node, past, at), listed(last_step(*node, past)))
+        }
+        (None, Some(sign)) => sign.sentence.clone(),
+        (None, None) => return "the run began".to_owned(),
+    };
 
     let is_active =
         |recorded: &RecordedFault| time(recorded.start) < at && recorded.stop.is_none_or(|stop| at < time(stop));

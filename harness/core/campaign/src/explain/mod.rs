@@ -1,6 +1,6 @@
 //! Explains a violation: what had to happen for it.
 //!
-//! In every world, those are the faults without which it does not come back ([`needs`]). In one that can branch, they are
+//! In every world, those are the faults without which it does not come back ([`needs`]). In a simulation, they are
 //! also the events after which it could no longer be avoided ([`odds`]).
 
 mod event;
@@ -8,13 +8,15 @@ mod experiments;
 mod needs;
 pub(super) mod odds;
 mod reproduction;
+mod signs;
 mod subsets;
 mod wrong_step;
 
 use std::path::Path;
+use std::time::Duration;
 
 use grudge_lab::{Budget, Lab};
-use grudge_reports::explanation::Explanation;
+use grudge_reports::explanation::{Explanation, Needs};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
@@ -32,6 +34,8 @@ pub struct Inquiry<'a> {
     pub folder: &'a Path,
     /// Is told of each set of faults before it is tried.
     pub on_progress: &'a dyn Fn(Progress),
+    /// Is called when the continuations from the moments of the run begin.
+    pub on_odds: &'a dyn Fn(),
 }
 
 /// The state of the search for the faults that are needed.
@@ -51,9 +55,21 @@ pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Res
     };
 
     // Either search could use up all the time, so the first gets at most half of it.
-    let Inquiry { symptom, budget, .. } = inquiry;
+    let Inquiry { symptom, budget, on_odds, .. } = inquiry;
     let half = Budget::of(budget.left() / 2);
     let needs = needs::of_run(spec, schedule, Inquiry { budget: half, ..inquiry })?;
+    on_odds();
+
+    // The explanations of programs have always had the needs at their top.
+    if !branching.world().checks_replicas() {
+        let Some(needs) = needs else { return Ok(None) };
+        let odds = odds::of_test(spec, symptom, &mut branching, budget)?;
+        let curves = odds.map(|odds| odds.curves().to_vec()).unwrap_or_default();
+        if curves.len() < odds::REMEDIES.len() && !budget.fits(Duration::ZERO) {
+            tracing::warn!("the time has ended before all continuations were run; try a larger --budget");
+        }
+        return Ok(Some(Explanation::Needs(Needs { curves, ..needs })));
+    }
 
     Ok(match odds::of_test(spec, symptom, &mut branching, budget)? {
         Some(Explanation::Odds { curves, wrong_step, .. }) => Some(Explanation::Odds { curves, wrong_step, needs }),

@@ -27,7 +27,7 @@ const MORE_TRIES: u32 = 4;
 /// Explains a recorded run. Returns none if its faults do not show the symptom again, or the time ends before any
 /// was left out.
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Needs>, Failure> {
-    let Inquiry { symptom, tries, lab, budget, folder, on_progress } = inquiry;
+    let Inquiry { symptom, tries, lab, budget, folder, on_progress, .. } = inquiry;
     let goal = Goal::Symptom(symptom.clone());
     let command = lab.world().command();
 
@@ -92,7 +92,7 @@ fn find(
     parts.extend(settings);
 
     let left_out = spare.into_iter().map(|fault| reproduction.describe(fault)).collect();
-    Ok((Needs { whole, parts, left_out, test: Some(TEST_FILE.to_owned()) }, test))
+    Ok((Needs { whole, parts, left_out, test: Some(TEST_FILE.to_owned()), curves: Vec::new() }, test))
 }
 
 /// Measures how often a set of faults fails that has done so before.

@@ -11,20 +11,36 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use grudge_lab::{Branch, Branching, Budget};
+use grudge_checkers::history::Event;
+use grudge_checkers::verdict::Verdict;
+use grudge_lab::{Branch, Branching, Budget, Trial};
+use grudge_reports::CheckRecord;
 use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
+use jiff::SignedDuration;
 
 use super::event::{self, Course};
 use super::wrong_step;
 use crate::symptom::Symptom;
 
-/// The continuations of each moment.
-const CONTINUATIONS: u64 = 12;
-/// The number of equal parts into which the run is first divided.
-const PARTS: u32 = 12;
+/// How closely a curve is measured.
+#[derive(Clone, Copy)]
+struct Resolution {
+    /// The continuations of each moment.
+    continuations: u32,
+    /// The number of equal parts into which the run is first divided.
+    parts: u32,
+}
+
+/// That for runs which cost next to nothing, and that for the others.
+const FINE: Resolution = Resolution { continuations: 12, parts: 12 };
+const COARSE: Resolution = Resolution { continuations: 6, parts: 4 };
+
+/// Restarts take longest, so their curve is the one that is missing if the time ends.
+pub(super) const REMEDIES: [Remedy; 2] = [Remedy::Heal, Remedy::Restart];
+
 /// The time after the main phase in which a cluster still recovers from its last faults.
 const AFTERMATH: Duration = Duration::from_secs(2);
 
@@ -33,6 +49,7 @@ struct Sampler<'a> {
     spec: &'a TestSpec,
     symptom: &'a Symptom,
     remedy: Remedy,
+    resolution: Resolution,
     branching: &'a mut Branching,
     budget: Budget,
     /// The times at which anything happens, in order.
@@ -53,18 +70,22 @@ pub(crate) fn of_test(
         return Ok(None);
     }
 
+    // The load after the violation would take most of the time of each continuation.
+    let is_cheap = branching.world().cost().is_low();
+    if !is_cheap && let Some(short) = shortened(&trial, symptom, branching)? {
+        trial = short;
+    }
+    let spec = &trial.spec.clone();
+
     let run = Course::of(&mut trial, Duration::ZERO)?;
+    let times = &run.times();
+    let resolution = if is_cheap { FINE } else { COARSE };
 
-    let of_faults = run.schedule.faults.iter().flat_map(|fault| [Some(fault.start), fault.stop]).flatten();
-    let of_nodes = run.activity.iter().map(|activity| activity.at);
-    let mut times: Vec<Duration> = of_faults.map(event::time).chain(of_nodes).chain([Duration::ZERO]).collect();
-    times.sort_unstable();
-    times.dedup();
-
+    // Of equal curves, the later is shown first.
     let mut curves = Vec::new();
-    for remedy in [Remedy::Restart, Remedy::Heal] {
-        let sampler = Sampler { spec, symptom, remedy, branching, budget, times: &times, points: BTreeMap::new() };
-        curves.extend(sampler.into_curve(&run)?);
+    for remedy in REMEDIES {
+        let sampler = Sampler { spec, symptom, remedy, resolution, branching, budget, times, points: BTreeMap::new() };
+        curves.splice(..0, sampler.into_curve(&run)?);
     }
 
     curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
@@ -79,9 +100,33 @@ pub(crate) fn of_test(
     Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step, needs: None }))
 }
 
+/// Returns a run that is the same up to the first violation of this one, and ends soon afterwards, if there is one.
+fn shortened(whole: &Trial, symptom: &Symptom, branching: &mut Branching) -> Result<Option<Trial>, Failure> {
+    let last_event = |record: &CheckRecord| match &record.verdict {
+        Verdict::Invalid { witness } => witness.events.last().map(|event| Duration::from_nanos(event.time)),
+        _ => None,
+    };
+    let Some(moment) = whole.judgements().iter().filter_map(last_event).min() else { return Ok(None) };
+
+    let time = SignedDuration::try_from(moment + AFTERMATH).unwrap_or(whole.spec.time);
+    if time >= whole.spec.time {
+        return Ok(None);
+    }
+
+    // Random faults and some workloads depend on the length of their test.
+    let Ok(short) = branching.watch(&TestSpec { time, ..whole.spec.clone() }) else { return Ok(None) };
+    let until_moment = |trial: &Trial| -> Result<Vec<Event>, Failure> {
+        let history = trial.history()?;
+        Ok(history.events.iter().take_while(|event| Duration::from_nanos(event.time) <= moment).cloned().collect())
+    };
+
+    let is_same = until_moment(&short)? == until_moment(whole)? && symptom.is_among(&Symptom::of_trial(&short));
+    Ok(is_same.then_some(short))
+}
+
 /// Returns true if most continuations turn from passing to failing at one event.
 fn is_steep(jump: &Jump) -> bool {
-    u64::from(jump.after.failed - jump.before.failed) > CONTINUATIONS / 2
+    jump.after.failed - jump.before.failed > jump.after.runs / 2
 }
 
 /// How much the jump of a curve tells, the least first.
@@ -137,7 +182,8 @@ impl Sampler<'_> {
     fn steepest(&mut self) -> Result<Option<usize>, Failure> {
         let last = self.times.len() - 1;
         let main = spec::to_std(self.spec.time).min(self.times[last]);
-        let grid = (0..=PARTS).map(|part| self.times.partition_point(|time| *time <= main * part / PARTS) - 1);
+        let parts = self.resolution.parts;
+        let grid = (0..=parts).map(|part| self.times.partition_point(|time| *time <= main * part / parts) - 1);
 
         for index in grid.chain([last]).collect::<Vec<_>>() {
             if !self.measure(index)? {
@@ -179,13 +225,13 @@ impl Sampler<'_> {
         // Every moment has the same seeds, which steadies the curve.
         let at = self.times[index];
         let restarts = self.remedy == Remedy::Restart;
-        let branches = (0..CONTINUATIONS).map(|seed| Branch { at, seed, restarts });
+        let branches = (0..self.resolution.continuations.into()).map(|seed| Branch { at, seed, restarts });
 
         let Sampler { spec, symptom, budget, .. } = *self;
         let failures =
             self.branching.collect(spec, branches, budget, |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial))))?;
 
-        let is_complete = failures.len() as u64 == CONTINUATIONS;
+        let is_complete = failures.len() == self.resolution.continuations as usize;
         self.points.insert(index, failures.into_iter().collect());
         Ok(is_complete)
     }

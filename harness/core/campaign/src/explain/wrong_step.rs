@@ -17,6 +17,10 @@ use crate::symptom::Symptom;
 
 /// Repeats a run with all invariants and rules checked after each step, and returns the first step that breaks one.
 pub(super) fn by_invariant(spec: &TestSpec, branching: &mut Branching) -> Result<Option<WrongStep>, Failure> {
+    if !branching.world().checks_replicas() {
+        return Ok(None);
+    }
+
     let mut trial = branching.audit(spec)?;
     let Some((first, start)) = trial.first_broken_invariant() else { return Ok(None) };
     let run = &Course::of(&mut trial, start)?;

@@ -206,8 +206,8 @@ impl SmallTest {
         let budget = Budget::of(time);
         let symptom = discovery.symptom();
 
-        // Branches and tries on real processes need some of the time.
-        let mut branching = lab.branching();
+        // Branches and tries on real processes need some of the time. Costly branches are left to `grudge explain`.
+        let mut branching = lab.branching().filter(|branching| branching.world().cost().is_low());
         let has_later_runs = branching.is_some() || lab.real_counterpart().is_some();
         let time = if has_later_runs { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);

@@ -195,7 +195,8 @@ impl Shrinker {
             parts.push(Need::new(omission.part, without));
         }
 
-        let needs = Needs { whole: smallest.checked_tries, parts, left_out: Vec::new(), test: None };
+        let needs =
+            Needs { whole: smallest.checked_tries, parts, left_out: Vec::new(), test: None, curves: Vec::new() };
         (!needs.is_untried()).then_some(Explanation::Needs(needs))
     }
 

@@ -51,6 +51,7 @@ use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::lanes::LaneEvent;
 use replicas::ReplicaTest;
+use serde::{Deserialize, Serialize};
 
 /// The history of a simulated run and the results of its checks.
 #[derive(Debug)]
@@ -105,7 +106,7 @@ pub struct Study {
 pub enum Snapshots {
     #[default]
     None,
-    /// When its cluster is ready.
+    /// When its cluster is ready, and at its [`Branch`] if it has one.
     AtStart,
     /// Then, and before the fault of the step with this index.
     AtStep(usize),
@@ -120,19 +121,20 @@ impl Snapshots {
 }
 
 /// A departure from the run that a test and its seed define. All faults end there, and no further one begins.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Branch {
     /// The last time of the run up to which all is the same, with the faults that are due then.
     pub at: Duration,
     /// The seed of all later delays, losses and effects of crashes.
     pub seed: u64,
-    /// Set if all nodes lose power then, and start again.
+    /// Set if all nodes crash then, and start again. They lose their power if their world lets them.
     pub restarts: bool,
 }
 
 impl Branch {
     /// Returns the first time at which the runs differ.
-    fn departure(self) -> Duration {
+    #[must_use]
+    pub fn departure(self) -> Duration {
         self.at + Duration::from_nanos(1)
     }
 }

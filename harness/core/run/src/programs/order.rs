@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::trunks::protocol::Growth;
 use super::{DIGESTS, computations};
-use crate::sim::Study;
+use crate::sim::{Branch, Study};
 
 /// The argument of `grudge world`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -44,6 +44,7 @@ pub struct Order {
     /// Present if the run is one of many, and not worth waiting for: it is given up when it is interrupted, or when its
     /// time has hardly passed in so much real time.
     pub patience: Option<Duration>,
+    pub branch: Option<Branch>,
     /// Present if the run is the first of a [trunk](super::trunks), in whose folder its own lies.
     pub growth: Option<Growth>,
 }
@@ -101,7 +102,7 @@ impl Order {
 
     /// Adds what a study asks for.
     pub(super) fn with(self, study: Study) -> Order {
-        Order { records_functions: study.records_functions, patience: study.patience, ..self }
+        Order { records_functions: study.records_functions, patience: study.patience, branch: study.branch, ..self }
     }
 
     /// Makes it the order for a repetition of the run in a folder.
@@ -126,6 +127,7 @@ impl Order {
             inspection: None,
             records_functions: false,
             patience: None,
+            branch: None,
             growth: None,
         }
     }

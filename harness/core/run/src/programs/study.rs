@@ -85,7 +85,7 @@ impl Subject<'_> {
     /// Runs the test without any shortcut, and lists its calls at the violation of an earlier run, if that has one.
     fn run_plainly(self, earlier: Option<&FinishedRun>) -> Result<FinishedRun, Failure> {
         let traced = earlier.filter(|run| violation_of(run).is_some()).map(|run| run.results.telling_times());
-        let change = |order| Order { traced, patience: self.study.patience, ..order };
+        let change = |order| Order { traced, ..Order::with(order, Study { records_functions: false, ..self.study }) };
         run_order(self.stop, self.spec, ExhibitFiles::with_test(self.spec), self.store, None, change)
     }
 

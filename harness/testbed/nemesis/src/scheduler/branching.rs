@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{FaultScheduler, ScheduledStep};
 use crate::repeat::unrolled;
-use crate::{Step, Trigger};
+use crate::{Departure, Step, Trigger};
 
 /// Is told the index of each step whose fault is about to be injected. It may return the script with which the run goes
 /// on, whose [`Prefix`] at that step must be the same.
@@ -57,6 +57,16 @@ impl FaultScheduler {
     #[must_use]
     pub fn with_branching(self, on_step: OnStep) -> FaultScheduler {
         FaultScheduler { on_step: self.is_scripted().then_some(on_step), ..self }
+    }
+
+    /// Lets the nemesis that follows this scheduler leave it at some moment.
+    #[must_use]
+    pub fn with_departure(self, departure: Option<Departure>) -> FaultScheduler {
+        FaultScheduler { departure, ..self }
+    }
+
+    pub(crate) fn take_departure(&mut self) -> Option<Departure> {
+        self.departure.take()
     }
 
     /// Replaces an entry that is about to begin, and all later ones, if another script takes over there.

@@ -55,3 +55,30 @@ impl FaultScheduler {
         step.patience() + if is_elastic { self.spare_patience } else { Duration::ZERO }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Action, Decision, RunProgress, Step};
+
+    /// Returns true if a run of one second waits for a script whose first fault is in force, and may be so for a minute.
+    fn waits_behind(until: &str) -> bool {
+        let first = format!("when.at = '0s'\nfault = 'kill:one'\nhold = '1m'\n{until}");
+        let steps = [first.as_str(), "when.previous = '0s'\nfault = 'pause:one'"];
+        let script = steps.map(|step| toml::from_str::<Step>(step).expect(step));
+
+        let mut scheduler = FaultScheduler::scripted(&script);
+        while let Decision::Act(action) = scheduler.next(Duration::ZERO, &RunProgress::default()) {
+            if let Action::Start { step, fault, .. } = action {
+                scheduler.started(step, Duration::ZERO, Ok(&fault));
+            }
+        }
+        scheduler.has_steps_to_finish(Duration::from_secs(1))
+    }
+
+    #[test]
+    fn a_long_hold_prolongs_a_run_only_if_a_later_step_ends_it() {
+        assert!(waits_behind("until = { next = 1, then = '5s' }"));
+        assert!(!waits_behind(""));
+    }
+}

@@ -49,6 +49,7 @@ impl Clock {
     }
 
     /// Returns the reading at virtual time `now`.
+    #[inline]
     pub(super) fn read(&self, now: Time) -> Time {
         let passed = now.saturating_sub(self.anchor);
         if self.ppm == 0 {
@@ -60,6 +61,7 @@ impl Clock {
     }
 
     /// Returns the earliest virtual time at which the clock reads at least `shows`; not before the anchor.
+    #[inline]
     pub(super) fn when(&self, shows: Time) -> Time {
         let left = shows.saturating_sub(self.shows);
         if self.ppm == 0 {

@@ -99,6 +99,7 @@ impl SimNetwork {
         self.links.iter_mut().for_each(|link| link.cut = false);
     }
 
+    #[inline]
     pub(super) fn lets_through(&mut self, from: NodeId, to: NodeId) -> bool {
         !self.link(from, to).cut
     }
@@ -110,6 +111,7 @@ impl SimNetwork {
 
     /// Queues a message that takes this time on the wire. Returns when it has been sent; none if the queue is full. The
     /// messages of one turn leave at once, as through a token bucket.
+    #[inline]
     pub(super) fn occupy(&mut self, from: NodeId, to: NodeId, now: Time, time: Duration) -> Option<Time> {
         let link = self.link(from, to);
         if link.busy_until > now + MAX_QUEUE_DELAY {
@@ -121,6 +123,7 @@ impl SimNetwork {
     }
 
     /// Draws the copies of a message. The number of random draws is the same for each message.
+    #[inline]
     pub(super) fn copies(&mut self, from: NodeId, to: NodeId) -> Copies {
         let default_packets = self.default_packets;
         let link = self.link(from, to);
@@ -133,6 +136,7 @@ impl SimNetwork {
         if lost { Copies { first: None, second: None } } else { Copies { first: Some(delay), second } }
     }
 
+    #[inline]
     fn link(&mut self, from: NodeId, to: NodeId) -> &mut SimLink {
         let index = |node: NodeId| usize::try_from(node.0).unwrap_or(0).wrapping_sub(1);
         let row = index(from);

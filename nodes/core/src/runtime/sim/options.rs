@@ -27,6 +27,7 @@ impl DurationRange {
         DurationRange::micros(min * 1_000, max * 1_000)
     }
 
+    #[inline]
     pub(super) fn draw(self, rng: &mut ChaCha8Rng) -> Duration {
         let min = nanos(self.min);
         let max = nanos(self.max);
@@ -34,6 +35,7 @@ impl DurationRange {
     }
 }
 
+#[inline]
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -66,6 +68,7 @@ impl Packets {
         }
     }
 
+    #[inline]
     pub(super) fn delay(&self, rng: &mut ChaCha8Rng) -> Duration {
         let base = self.delay.draw(rng);
         if rng.random_bool(self.late_probability) { base + self.late.draw(rng) } else { base }
@@ -82,6 +85,7 @@ pub struct ProcessorCost {
 }
 
 impl ProcessorCost {
+    #[inline]
     pub(super) fn of_bytes(self, bytes: usize) -> Duration {
         Duration::from_nanos(nanos(self.kilobyte).saturating_mul(bytes as u64) / 1_000)
     }

@@ -27,6 +27,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::stat::{Mode, umask};
 use snapshots::Snapshots;
 
+use super::branch;
 use super::order::{Order, Report};
 use super::{DIGESTS, FOLDER_INSIDE, INPUTS, REPORT};
 
@@ -100,8 +101,9 @@ pub fn run(order: &Order) -> Result<Exit, Failure> {
     guest.args(["guest", "--quiet"]).arg(folder).args(sandbox::is_bare().then_some("--bare"));
     guest.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(GUEST_ERRORS)?);
 
-    let test = folder.join(store::TEST);
-    let snapshots = trunk.zip(order.growth.clone()).map(|(trunk, growth)| Snapshots::new(trunk, &test, growth));
+    branch::announce(folder, order.branch)?;
+    let snapshots =
+        trunk.zip(order.growth.clone()).map(|(trunk, growth)| Snapshots::new(trunk, folder, order.branch, growth));
     let snapshots = snapshots.transpose()?;
 
     let mut world = World::start(settings, &mut guest).map_err(anyhow::Error::from)?;

@@ -11,6 +11,7 @@ use anyhow::{Context, Result};
 use grudge_linux::simulation::BranchPoint;
 use grudge_testbed::console::exit::Exit;
 use grudge_testbed::console::interrupt;
+use grudge_testbed::store;
 use grudge_world::{Snapshot, Storage, World};
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -19,22 +20,26 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::Pid;
 use rustix::process::{PidfdFlags, pidfd_open};
 
+use crate::programs::branch;
 use crate::programs::trunks::protocol::{self, Command, Event, Growth};
+use crate::sim::Branch;
 
 /// The milliseconds between two looks for an interrupt, which a snapshot passes on to its branch.
 const POLL_INTERVAL: u16 = 50;
 
 pub(super) struct Snapshots {
     storage: Storage,
-    /// The file from which a branch reads its test.
-    test: PathBuf,
+    /// The folder from which a branch reads its test.
+    folder: PathBuf,
+    /// The departure of the present run.
+    branch: Option<Branch>,
     growth: Growth,
 }
 
 impl Snapshots {
-    /// `trunk` is the folder that has the run's folder, and `test` the path of its test inside of the world.
-    pub(super) fn new(trunk: File, test: &Path, growth: Growth) -> Result<Snapshots> {
-        Ok(Snapshots { storage: Storage::new(trunk)?, test: test.to_owned(), growth })
+    /// `trunk` is the folder that has the run's folder, and `folder` the path of that inside of the world.
+    pub(super) fn new(trunk: File, folder: &Path, branch: Option<Branch>, growth: Growth) -> Result<Snapshots> {
+        Ok(Snapshots { storage: Storage::new(trunk)?, folder: folder.to_owned(), branch, growth })
     }
 
     /// Takes a snapshot if one is wanted at this point. It then returns once for each branch, in a process of its own.
@@ -63,17 +68,20 @@ impl Snapshots {
 
     /// Starts one branch after the other, and returns in each of them. The first goes on with the present test.
     fn serve(&mut self, mut snapshot: Snapshot) -> Result<Snapshot> {
-        let mut test = fs::read_to_string(&self.test)?;
+        let file = self.folder.join(store::TEST);
+        let mut test = fs::read_to_string(&file)?;
         loop {
-            let Some(branch) = snapshot.fork()? else {
-                fs::write(&self.test, test).context("cannot write the test of a branch")?;
+            let Some(child) = snapshot.fork()? else {
+                fs::write(&file, test).context("cannot write the test of a branch")?;
+                branch::announce(&self.folder, self.branch)?;
                 return Ok(snapshot);
             };
-            tell(&Event::Ended { has_succeeded: wait_for(branch)? });
+            tell(&Event::Ended { has_succeeded: wait_for(child)? });
 
             match protocol::receive(io::stdin().lock()) {
-                Some(Command::Branch { test: next, growth }) => {
+                Some(Command::Branch { test: next, branch, growth }) => {
                     test = next;
+                    self.branch = branch;
                     self.growth = growth;
                 }
                 Some(Command::Drop) | None => std::process::exit(0),

@@ -147,7 +147,7 @@ impl Trunks {
 
     /// Begins the run on the idle trunk that shares most with it, or else on a new one.
     fn begin(&self, spec: &TestSpec, system: &System, study: Study) -> anyhow::Result<Trunk> {
-        let growth = Growth { points: points_of(spec, study.snapshots), max_bytes: MAX_BYTES };
+        let growth = Growth { points: points_of(spec, study), max_bytes: MAX_BYTES };
 
         let mut idle = lock(&self.idle);
         let shares = idle.iter().map(|trunk| trunk.shared_snapshots(spec, study)).enumerate();
@@ -187,9 +187,11 @@ fn start_of(spec: &TestSpec) -> Past {
 }
 
 /// Returns the points at which a run of a test takes snapshots, unless it begins behind them.
-fn points_of(spec: &TestSpec, wanted: Snapshots) -> Vec<BranchPoint> {
+fn points_of(spec: &TestSpec, study: Study) -> Vec<BranchPoint> {
     let mut points = vec![BranchPoint::Start];
-    if let Snapshots::AtStep(step) = wanted {
+    if let Some(branch) = study.branch {
+        points.push(BranchPoint::Departure(branch.at));
+    } else if let Snapshots::AtStep(step) = study.snapshots {
         points.push(BranchPoint::Step(step));
     }
 

@@ -6,6 +6,8 @@ use grudge_linux::simulation::BranchPoint;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::sim::Branch;
+
 /// The snapshots that a run is to take on its way.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Growth {
@@ -18,7 +20,7 @@ pub struct Growth {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Command {
     /// Go on with the test that has this text.
-    Branch { test: String, growth: Growth },
+    Branch { test: String, branch: Option<Branch>, growth: Growth },
     /// End, so that the snapshot before it gets the next command.
     Drop,
 }

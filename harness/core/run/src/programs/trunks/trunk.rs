@@ -89,7 +89,15 @@ impl Trunk {
         if (study.records_functions, study.patience) != (self.study.records_functions, self.study.patience) {
             return 0;
         }
-        self.snapshots.iter().take_while(|snapshot| spec.past(snapshot.point).as_ref() == Some(&snapshot.past)).count()
+
+        // The harness learns of a departure at the start, and that may come before any step.
+        let passes = |point| match point {
+            BranchPoint::Start => true,
+            BranchPoint::Step(_) => study.branch.is_none(),
+            BranchPoint::Departure(at) => study.branch.is_some_and(|branch| branch.at == at),
+        };
+        let is_shared = |it: &&Snapshot| passes(it.point) && spec.past(it.point).as_ref() == Some(&it.past);
+        self.snapshots.iter().take_while(is_shared).count()
     }
 
     /// Begins a run at the last of the snapshots that it shares. The later ones are dropped.
@@ -100,7 +108,8 @@ impl Trunk {
         }
 
         growth.max_bytes = growth.max_bytes.saturating_sub(self.bytes());
-        Ok(protocol::send(&self.supervisor.commands, &Command::Branch { test: spec.to_toml()?, growth })?)
+        let command = Command::Branch { test: spec.to_toml()?, branch: study.branch, growth };
+        Ok(protocol::send(&self.supervisor.commands, &command)?)
     }
 
     /// Waits for the end of the run that is under way. `on_refusal` gets the reason for each snapshot that was not taken.
