@@ -36,6 +36,7 @@
 # make bench-plans     the rate of a test in Python, beside that of the built-in clients
 # make bench-porcupine  registers with repeated values beside Porcupine
 # make bench-programs  the speed of simulated programs; MODE=repeat or museum for whether they repeat and find
+# make bench-branches  runs and crash points in a CPU minute, beside the binary GRUDGE_BEFORE; MODE=shrink for shrinking
 # make bench-shrink    whether small tests fail again, and reports draw their faults; MODE=museum on real processes
 # make bench-explain   whether the faults that `explain` names fail by themselves; MODE=museum for ten rows of the museum
 # make bench-triage    whether each planted bug keeps its fingerprint; MODE=museum or MODE=replay on real processes: hours
@@ -59,7 +60,7 @@ DEMO := test zab --workload lock --faults $(DEMO_FAULTS) --nodes 5 --time 30s
 # A seed fixes a simulation, so this bug is caught every time.
 DEMO_BUG := sim harness/planted/zab-snap-memory/test.toml
 
-.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-build bench-checkers bench-clock bench-defects bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
+.PHONY: demo quick test test-long lint nextest fast vm-test test-build test-setup bench bench-branches bench-build bench-checkers bench-clock bench-defects bench-disk bench-explain bench-explore bench-locks bench-logs bench-maelstrom bench-mutants bench-network bench-plans bench-porcupine bench-programs bench-replicas bench-runner bench-shrink bench-triage fuzz alone lean build proto fmt clippy doc ruff mypy python deps cargo iptables
 
 demo: cargo
 	cargo build --profile demo --locked -p grudge-core --features zab,clocks
@@ -95,6 +96,9 @@ bench-explore: build
 	python3 -B harness/benches/explore.py $(GRUDGE) $(MODE) $(if $(ONCE),--summary --campaigns 1 --budget 120 --columns '+ feedback')
 
 HALF ?= tuning
+bench-branches: build
+	python3 -B harness/benches/branches.py $(GRUDGE) $(GRUDGE_BEFORE) $(or $(filter-out sim,$(MODE)),search) $(if $(ONLY),--only $(ONLY))
+
 bench-defects: build
 	python3 -B harness/benches/defects.py $(GRUDGE) --half $(HALF) $(if $(ONLY),--only $(ONLY))
 
@@ -319,7 +323,7 @@ lint: fmt clippy alone lean doc ruff mypy
 # With the test that `grudge init` writes.
 PYTHON_PACKAGE := harness/python/grudge harness/testbed/system/src/compose/plan.py
 
-DEFECTS_BENCHMARK := harness/benches/defects.py harness/benches/museum_rows.py
+DEFECTS_BENCHMARK := harness/benches/branches.py harness/benches/defects.py harness/benches/museum_rows.py
 
 ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \

@@ -324,7 +324,8 @@ fn broken_rule_of_campaigns(file: &Path, line: &str) -> Option<&'static str> {
     }
 
     // Elsewhere a cost is only handed on, so that each campaign has one place that decides by it.
-    let places = ["explore/effort.rs", "shrink/policy.rs", "shrink/time_limit.rs", "suite/mod.rs"];
+    let places =
+        ["explain/resolution.rs", "explore/effort.rs", "shrink/policy.rs", "shrink/time_limit.rs", "suite/mod.rs"];
     let readings = ["cost().", "cost.start", "cost.second", "cost.operation", "is_low()", "of_waiting", "_within("];
     if readings.iter().any(|reading| line.contains(reading)) && !places.iter().any(|place| file.ends_with(place)) {
         return Some("it decides by the cost of a run outside its campaign's place for that");

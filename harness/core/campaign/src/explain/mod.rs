@@ -8,6 +8,7 @@ mod experiments;
 mod needs;
 pub(super) mod odds;
 mod reproduction;
+mod resolution;
 mod signs;
 mod subsets;
 mod wrong_step;
@@ -54,25 +55,27 @@ pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Res
         return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
     };
 
-    // Either search could use up all the time, so the first gets at most half of it.
+    // Either search could use up all the time. Of programs, the needs tell more, and of state machines the odds.
     let Inquiry { symptom, budget, on_odds, .. } = inquiry;
-    let half = Budget::of(budget.left() / 2);
-    let needs = needs::of_run(spec, schedule, Inquiry { budget: half, ..inquiry })?;
-    on_odds();
+    let has_steps = branching.world().checks_replicas();
+    let for_needs = if has_steps { Budget::of(budget.left() / 2) } else { budget };
 
-    // The explanations of programs have always had the needs at their top.
-    if !branching.world().checks_replicas() {
-        let Some(needs) = needs else { return Ok(None) };
-        let odds = odds::of_test(spec, symptom, &mut branching, budget)?;
-        let curves = odds.map(|odds| odds.curves().to_vec()).unwrap_or_default();
-        if curves.len() < odds::REMEDIES.len() && !budget.fits(Duration::ZERO) {
-            tracing::warn!("the time has ended before all continuations were run; try a larger --budget");
-        }
-        return Ok(Some(Explanation::Needs(Needs { curves, ..needs })));
+    let needs = needs::of_run(spec, schedule, Inquiry { budget: for_needs, ..inquiry })?;
+    if needs.is_none() && !has_steps {
+        return Ok(None);
     }
 
-    Ok(match odds::of_test(spec, symptom, &mut branching, budget)? {
-        Some(Explanation::Odds { curves, wrong_step, .. }) => Some(Explanation::Odds { curves, wrong_step, needs }),
+    on_odds();
+    let odds = odds::of_test(spec, symptom, &mut branching, budget)?;
+    if odds.as_ref().is_none_or(|odds| odds.curves().len() < odds::REMEDIES.len()) && !budget.fits(Duration::ZERO) {
+        tracing::warn!("the time has ended before all continuations were run; try a larger --budget");
+    }
+
+    Ok(match odds {
+        Some(Explanation::Odds { curves, wrong_step, .. }) if has_steps => {
+            Some(Explanation::Odds { curves, wrong_step, needs })
+        }
+        Some(Explanation::Odds { curves, .. }) => needs.map(|needs| Explanation::Needs(Needs { curves, ..needs })),
         _ => needs.map(Explanation::Needs),
     })
 }

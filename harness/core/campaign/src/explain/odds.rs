@@ -22,21 +22,9 @@ use grudge_testbed::spec::{self, TestSpec};
 use jiff::SignedDuration;
 
 use super::event::{self, Course};
+use super::resolution::Resolution;
 use super::wrong_step;
 use crate::symptom::Symptom;
-
-/// How closely a curve is measured.
-#[derive(Clone, Copy)]
-struct Resolution {
-    /// The continuations of each moment.
-    continuations: u32,
-    /// The number of equal parts into which the run is first divided.
-    parts: u32,
-}
-
-/// That for runs which cost next to nothing, and that for the others.
-const FINE: Resolution = Resolution { continuations: 12, parts: 12 };
-const COARSE: Resolution = Resolution { continuations: 6, parts: 4 };
 
 /// Restarts take longest, so their curve is the one that is missing if the time ends.
 pub(super) const REMEDIES: [Remedy; 2] = [Remedy::Heal, Remedy::Restart];
@@ -70,16 +58,16 @@ pub(crate) fn of_test(
         return Ok(None);
     }
 
-    // The load after the violation would take most of the time of each continuation.
-    let is_cheap = branching.world().cost().is_low();
-    if !is_cheap && let Some(short) = shortened(&trial, symptom, branching)? {
+    let resolution = Resolution::for_runs_of(branching.world().cost());
+    if resolution.ends_early
+        && let Some(short) = shortened(&trial, symptom, branching)?
+    {
         trial = short;
     }
     let spec = &trial.spec.clone();
 
     let run = Course::of(&mut trial, Duration::ZERO)?;
     let times = &run.times();
-    let resolution = if is_cheap { FINE } else { COARSE };
 
     // Of equal curves, the later is shown first.
     let mut curves = Vec::new();

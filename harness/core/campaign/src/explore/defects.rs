@@ -121,7 +121,8 @@ pub(super) fn of(
 
         let file = folder.join(format!("defect-{}.toml", defects.len() + 1));
         let own_budget = Budget::of(share);
-        let small = if share.is_zero() { None } else { SmallTest::find(&discovery, lab, share, &file, folder)? };
+        let small =
+            if share.is_zero() { None } else { SmallTest::find(&discovery, lab, effort, share, &file, folder)? };
 
         let spec = small.as_ref().map_or(&discovery.spec, |small| &small.spec);
         let real_lab = real_runs::lab_for(spec, lab);
@@ -199,6 +200,7 @@ impl SmallTest {
     fn find(
         discovery: &Discovery,
         lab: &Lab,
+        effort: &Effort,
         time: Duration,
         file: &Path,
         store: &Path,
@@ -206,8 +208,8 @@ impl SmallTest {
         let budget = Budget::of(time);
         let symptom = discovery.symptom();
 
-        // Branches and tries on real processes need some of the time. Costly branches are left to `grudge explain`.
-        let mut branching = lab.branching().filter(|branching| branching.world().cost().is_low());
+        // Branches and tries on real processes need some of the time.
+        let mut branching = lab.branching().filter(|_| effort.measures_odds);
         let has_later_runs = branching.is_some() || lab.real_counterpart().is_some();
         let time = if has_later_runs { larger_part(time) } else { time };
         let mut shrinker = Shrinker::new(lab.another(), Goal::Symptom(symptom.clone()), Origin::Search, time);

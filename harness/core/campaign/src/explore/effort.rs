@@ -58,6 +58,8 @@ pub(super) struct Effort {
     pub(super) tells_circumstances_apart: bool,
     /// The seeds with which it is tried whether the faults of a known defect cause another discovery, too.
     pub(super) grouping_seeds: u32,
+    /// Set if each defect is explained by its [odds](crate::explain::odds), which takes hundreds of runs.
+    pub(super) measures_odds: bool,
 }
 
 impl Effort {
@@ -88,6 +90,7 @@ impl Effort {
             has_spare_workers: false,
             tells_circumstances_apart: false,
             grouping_seeds: MEASURING_SEEDS,
+            measures_odds: true,
         }
     }
 
@@ -106,6 +109,7 @@ impl Effort {
             has_spare_workers: true,
             tells_circumstances_apart: true,
             grouping_seeds: 0,
+            measures_odds: false,
         }
     }
 
