@@ -112,7 +112,7 @@ fn of_two_kills_that_each_suffice_either_will_do() {
     let folder = folder_with(&of_server(start, keys));
     run(folder.path(), "sim test.toml", 1);
 
-    let said = run(folder.path(), "explain store/sim-mine-register/latest --tries 2", 0);
+    let said = run(folder.path(), "explain store/sim-mine-register/latest --tries 2 --continuations 0", 0);
     assert!(said.contains("one `kill` is needed; either will do") && !said.contains("not needed"), "{said}");
 }
 

@@ -43,6 +43,10 @@ pub(super) struct ExplainArgs {
     /// The number of runs that must pass without a fault before it counts as needed; a rare failure gets more
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1000))]
     tries: u32,
+    /// The runs that go on from each moment of a simulated run; 0 only looks for the faults that are needed [default: 12,
+    /// for programs 6]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=1000))]
+    continuations: Option<u32>,
     /// Time limit
     #[arg(long, value_name = "T", default_value = "30m", value_parser = parse_budget)]
     budget: SignedDuration,
@@ -81,7 +85,8 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
         status.set_step(format!("trying {faults} of {}, after {}", counted(all_faults, "fault"), counted(runs, "run")));
     };
     let on_odds = &|| status.set_step("continuing the run from many of its moments".to_owned());
-    let inquiry = Inquiry { symptom, tries: args.tries, lab, budget, folder: folder.path(), on_progress, on_odds };
+    let ExplainArgs { tries, continuations, .. } = *args;
+    let inquiry = Inquiry { symptom, tries, continuations, lab, budget, folder: folder.path(), on_progress, on_odds };
     let explanation = explain::of_run(&spec, &results.faults_to_repeat(&folder)?, inquiry)?;
     drop(status);
 

@@ -14,9 +14,9 @@ fn the_odds_jump_at_the_kill_and_with_a_restart_already_at_the_first_write() {
     checkout.write("test.toml", TEST);
     checkout.run("sim test.toml", 1);
 
-    let printed = checkout.run(&format!("explain {RUN} --tries 1 --jobs 1 -vv"), 0);
+    let printed = checkout.run(&format!("explain {RUN} --tries 1 --continuations 2 --jobs 1 -vv"), 0);
     assert_has(&printed, "goes on from snapshot 2");
-    assert_has(&printed, " s n1 was killed\n  if the faults end just before that, 0 of 6 runs fail");
+    assert_has(&printed, " s n1 was killed\n  if the faults end just before that, 0 of 2 runs fail");
     assert_has(&checkout.read(&format!("{RUN}/report.html")), "Each continuation has other delays");
 
     let explanation: Value = serde_json::from_str(&checkout.read(&format!("{RUN}/explanation.json"))).expect("JSON");

@@ -29,6 +29,8 @@ pub struct Inquiry<'a> {
     pub symptom: &'a Symptom,
     /// The runs that have to pass without a fault, at least.
     pub tries: u32,
+    /// The runs that go on from each moment of a simulated run, if the user has chosen that. With 0, no odds are measured.
+    pub continuations: Option<u32>,
     pub lab: &'a mut Lab,
     pub budget: Budget,
     /// The folder of the run, which gets the test with the faults that are needed.
@@ -51,12 +53,12 @@ pub struct Progress {
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Explanation>, Failure> {
-    let Some(mut branching) = inquiry.lab.branching() else {
+    let Some(mut branching) = inquiry.lab.branching().filter(|_| inquiry.continuations != Some(0)) else {
         return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
     };
 
     // Either search could use up all the time. Of programs, the needs tell more, and of state machines the odds.
-    let Inquiry { symptom, budget, on_odds, .. } = inquiry;
+    let Inquiry { symptom, continuations, budget, on_odds, .. } = inquiry;
     let has_steps = branching.world().checks_replicas();
     let for_needs = if has_steps { Budget::of(budget.left() / 2) } else { budget };
 
@@ -66,7 +68,7 @@ pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Res
     }
 
     on_odds();
-    let odds = odds::of_test(spec, symptom, &mut branching, budget)?;
+    let odds = odds::of_test(spec, symptom, continuations, &mut branching, budget)?;
     if odds.as_ref().is_none_or(|odds| odds.curves().len() < odds::REMEDIES.len()) && !budget.fits(Duration::ZERO) {
         tracing::warn!("the time has ended before all continuations were run; try a larger --budget");
     }

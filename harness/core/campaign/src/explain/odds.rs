@@ -50,6 +50,7 @@ struct Sampler<'a> {
 pub(crate) fn of_test(
     spec: &TestSpec,
     symptom: &Symptom,
+    continuations: Option<u32>,
     branching: &mut Branching,
     budget: Budget,
 ) -> Result<Option<Explanation>, Failure> {
@@ -58,7 +59,8 @@ pub(crate) fn of_test(
         return Ok(None);
     }
 
-    let resolution = Resolution::for_runs_of(branching.world().cost());
+    let usual = Resolution::for_runs_of(branching.world().cost());
+    let resolution = Resolution { continuations: continuations.unwrap_or(usual.continuations), ..usual };
     if resolution.ends_early
         && let Some(short) = shortened(&trial, symptom, branching)?
     {

@@ -237,7 +237,7 @@ impl SmallTest {
 
         // Without branches, the runs of the shrinking give the explanation.
         let explanation = match &mut branching {
-            Some(branching) => odds::of_test(&spec, symptom, branching, budget)?,
+            Some(branching) => odds::of_test(&spec, symptom, None, branching, budget)?,
             None => needs,
         };
         if let Some(explanation) = &explanation {
