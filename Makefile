@@ -95,10 +95,10 @@ MODE ?= sim
 bench-explore: build
 	python3 -B harness/benches/explore.py $(GRUDGE) $(MODE) $(if $(ONCE),--summary --campaigns 1 --budget 120 --columns '+ feedback')
 
-HALF ?= tuning
 bench-branches: build
 	python3 -B harness/benches/branches.py $(GRUDGE) $(GRUDGE_BEFORE) $(or $(filter-out sim,$(MODE)),search) $(if $(ONLY),--only $(ONLY))
 
+HALF ?= tuning
 bench-defects: build
 	python3 -B harness/benches/defects.py $(GRUDGE) --half $(HALF) $(if $(ONLY),--only $(ONLY))
 

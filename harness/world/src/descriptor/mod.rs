@@ -13,11 +13,12 @@ mod table;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::os::fd::{AsFd, AsRawFd};
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::rc::Rc;
 
 use grudge_linux::disk::{DiskFile, DiskPath};
+use grudge_linux::files::reopened;
 
 use crate::abi::SignalSet;
 use crate::machine::MachineId;
@@ -186,5 +187,5 @@ impl Drop for Description {
 
 /// Returns the path of an open file, as the container that has opened it names it.
 pub(crate) fn path_of(file: impl AsFd) -> PathBuf {
-    fs::read_link(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd())).unwrap_or_default()
+    fs::read_link(reopened(file)).unwrap_or_default()
 }

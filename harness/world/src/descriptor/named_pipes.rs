@@ -4,8 +4,9 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
+use grudge_linux::files::reopened;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
@@ -45,8 +46,7 @@ impl NamedPipe {
     }
 
     fn open(&self, access: OFlag) -> Result<File, Errno> {
-        let path = format!("/proc/self/fd/{}", self.place.as_raw_fd());
-        open(path.as_str(), access | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC, Mode::empty()).map(File::from)
+        open(&reopened(&self.place), access | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC, Mode::empty()).map(File::from)
     }
 
     /// Opens both ends. While they are open, the kernel lets no thread wait for either.

@@ -6,6 +6,7 @@ use std::path::{Component, Path};
 
 use nix::libc;
 use nix::sys::stat::lstat;
+use nix::sys::statfs::{PROC_SUPER_MAGIC, statfs};
 use rustc_hash::FxBuildHasher;
 
 use crate::calls::Call;
@@ -19,8 +20,14 @@ const ROOT: u64 = 1;
 /// Returns true for the kernel's description of a file in the caller's `/proc`.
 pub(crate) fn is_in_proc(call: &Call, stat: &libc::stat) -> bool {
     let is_without_disk = stat.st_blocks == 0 && libc::major(stat.st_dev) == 0;
-    let root = || lstat(format!("/proc/{}/root/proc", call.tracee.0).as_str());
-    is_without_disk && root().is_ok_and(|root| root.st_dev == stat.st_dev)
+    if !is_without_disk {
+        return false;
+    }
+
+    // Below a root of its own, a process may have an ordinary folder of that name.
+    let root = format!("/proc/{}/root/proc", call.tracee.0);
+    lstat(root.as_str()).is_ok_and(|root| root.st_dev == stat.st_dev)
+        && statfs(root.as_str()).is_ok_and(|mounted| mounted.filesystem_type() == PROC_SUPER_MAGIC)
 }
 
 /// Returns the number of the file at a path.

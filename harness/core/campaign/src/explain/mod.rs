@@ -53,7 +53,7 @@ pub struct Progress {
 
 /// Explains a recorded run in the best way that the lab allows. Returns none if its symptom does not come back in time.
 pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Result<Option<Explanation>, Failure> {
-    let Some(mut branching) = inquiry.lab.branching().filter(|_| inquiry.continuations != Some(0)) else {
+    let Some(mut branching) = inquiry.lab.branching() else {
         return Ok(needs::of_run(spec, schedule, inquiry)?.map(Explanation::Needs));
     };
 
@@ -63,21 +63,19 @@ pub fn of_run(spec: &TestSpec, schedule: &Schedule, inquiry: Inquiry<'_>) -> Res
     let for_needs = if has_steps { Budget::of(budget.left() / 2) } else { budget };
 
     let needs = needs::of_run(spec, schedule, Inquiry { budget: for_needs, ..inquiry })?;
-    if needs.is_none() && !has_steps {
-        return Ok(None);
+    if !has_steps && (needs.is_none() || continuations == Some(0)) {
+        return Ok(needs.map(Explanation::Needs));
     }
 
     on_odds();
     let odds = odds::of_test(spec, symptom, continuations, &mut branching, budget)?;
-    if odds.as_ref().is_none_or(|odds| odds.curves().len() < odds::REMEDIES.len()) && !budget.fits(Duration::ZERO) {
+    if odds.as_ref().is_none_or(|odds| odds.curves.len() < odds::REMEDIES.len()) && !budget.fits(Duration::ZERO) {
         tracing::warn!("the time has ended before all continuations were run; try a larger --budget");
     }
 
     Ok(match odds {
-        Some(Explanation::Odds { curves, wrong_step, .. }) if has_steps => {
-            Some(Explanation::Odds { curves, wrong_step, needs })
-        }
-        Some(Explanation::Odds { curves, .. }) => needs.map(|needs| Explanation::Needs(Needs { curves, ..needs })),
-        _ => needs.map(Explanation::Needs),
+        Some(odds) if has_steps => Some(odds.explain(needs)),
+        Some(odds) => needs.map(|needs| Explanation::Needs(Needs { curves: odds.curves, ..needs })),
+        None => needs.map(Explanation::Needs),
     })
 }

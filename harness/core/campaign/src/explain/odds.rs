@@ -15,7 +15,7 @@ use grudge_checkers::history::Event;
 use grudge_checkers::verdict::Verdict;
 use grudge_lab::{Branch, Branching, Budget, Trial};
 use grudge_reports::CheckRecord;
-use grudge_reports::explanation::{Curve, Explanation, Jump, Odds, Remedy, Tries};
+use grudge_reports::explanation::{Curve, Explanation, Jump, Needs, Odds, Remedy, Tries, WrongStep};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
@@ -31,6 +31,18 @@ pub(super) const REMEDIES: [Remedy; 2] = [Remedy::Heal, Remedy::Restart];
 
 /// The time after the main phase in which a cluster still recovers from its last faults.
 const AFTERMATH: Duration = Duration::from_secs(2);
+
+/// What the continuations and the checks of a run have shown.
+pub(crate) struct TurningPoints {
+    pub(super) curves: Vec<Curve>,
+    wrong_step: Option<WrongStep>,
+}
+
+impl TurningPoints {
+    pub(crate) fn explain(self, needs: Option<Needs>) -> Explanation {
+        Explanation::Odds { curves: self.curves, wrong_step: self.wrong_step, needs }
+    }
+}
 
 /// A curve of a run, as far as it is known.
 struct Sampler<'a> {
@@ -53,7 +65,7 @@ pub(crate) fn of_test(
     continuations: Option<u32>,
     branching: &mut Branching,
     budget: Budget,
-) -> Result<Option<Explanation>, Failure> {
+) -> Result<Option<TurningPoints>, Failure> {
     let mut trial = branching.watch(spec)?;
     if !symptom.is_among(&Symptom::of_trial(&trial)) {
         return Ok(None);
@@ -73,7 +85,7 @@ pub(crate) fn of_test(
 
     // Of equal curves, the later is shown first.
     let mut curves = Vec::new();
-    for remedy in REMEDIES {
+    for remedy in REMEDIES.into_iter().filter(|_| resolution.continuations > 0) {
         let sampler = Sampler { spec, symptom, remedy, resolution, branching, budget, times, points: BTreeMap::new() };
         curves.splice(..0, sampler.into_curve(&run)?);
     }
@@ -87,7 +99,7 @@ pub(crate) fn of_test(
     let answer = answer.filter(|step| damage.is_none_or(|jump| step.seconds <= jump.seconds));
 
     let wrong_step = wrong_step::by_invariant(spec, branching)?.or(answer);
-    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(Explanation::Odds { curves, wrong_step, needs: None }))
+    Ok((wrong_step.is_some() || !curves.is_empty()).then_some(TurningPoints { curves, wrong_step }))
 }
 
 /// Returns a run that is the same up to the first violation of this one, and ends soon afterwards, if there is one.

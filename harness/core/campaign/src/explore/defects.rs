@@ -237,7 +237,7 @@ impl SmallTest {
 
         // Without branches, the runs of the shrinking give the explanation.
         let explanation = match &mut branching {
-            Some(branching) => odds::of_test(&spec, symptom, None, branching, budget)?,
+            Some(branching) => odds::of_test(&spec, symptom, None, branching, budget)?.map(|odds| odds.explain(None)),
             None => needs,
         };
         if let Some(explanation) = &explanation {

@@ -68,6 +68,8 @@ pub(crate) struct Cutoff {
     pub(super) needed: u32,
     /// More failures than these tell nothing further.
     pub(super) enough: u32,
+    /// Set if it is also given up unless its first try fails.
+    pub(super) screens: bool,
 }
 
 /// The way in which tests are tried.
@@ -185,6 +187,8 @@ impl<'a> Sharing<'a> {
             _ if !attempts.lab.world().has_snapshots() => Sharing::Nothing,
             (Seeds::Measuring { .. }, _) => Sharing::GivenStart,
             (Seeds::Own { .. }, Some(original)) => Sharing::Steps(original),
+            // Most of these end after the try with their own seed.
+            (_, Some(original)) if attempts.cutoff.is_some_and(|cutoff| cutoff.screens) => Sharing::Steps(original),
             _ => Sharing::Start,
         }
     }
@@ -192,7 +196,7 @@ impl<'a> Sharing<'a> {
     /// Returns the job of a try. If it fails and is kept, it is run once more from its beginning.
     fn job(self, test: &TestSpec, seed: u64) -> Job {
         let mut spec = TestSpec { seed, ..test.clone() };
-        if matches!(self, Sharing::Start) && seed != test.seed {
+        if matches!(self, Sharing::Start | Sharing::Steps(_)) && seed != test.seed {
             spec.start_seed = Some(test.start().seed);
         }
 
@@ -208,13 +212,14 @@ impl<'a> Sharing<'a> {
 
 impl Cutoff {
     /// Asks only whether a test can fail.
-    pub(crate) const AT_FIRST_FAILURE: Cutoff = Cutoff { needed: 1, enough: 1 };
+    pub(crate) const AT_FIRST_FAILURE: Cutoff = Cutoff { needed: 1, enough: 1, screens: false };
 
     /// Returns true if the rest of the planned tries cannot change what becomes of a test.
     fn settles(self, outcome: &Outcome, planned: usize) -> bool {
         let Tries { failed, runs } = outcome.tries;
         let most_failures = planned - (runs - failed) as usize;
-        outcome.refusal.is_some() || failed >= self.enough || most_failures < self.needed as usize
+        let is_screened_out = self.screens && runs > 0 && failed == 0;
+        outcome.refusal.is_some() || is_screened_out || failed >= self.enough || most_failures < self.needed as usize
     }
 }
 
@@ -302,10 +307,20 @@ mod tests {
     fn a_test_is_settled_once_it_has_failed_enough_or_cannot_fail_as_often_as_needed() {
         let is_settled = |failed, runs| {
             let outcome = Outcome { tries: Tries { failed, runs }, ..Outcome::default() };
-            Cutoff { needed: 2, enough: 3 }.settles(&outcome, 8)
+            Cutoff { needed: 2, enough: 3, screens: false }.settles(&outcome, 8)
         };
 
         assert!(is_settled(3, 3) && is_settled(0, 7));
         assert!(!is_settled(2, 7) && !is_settled(1, 7) && !is_settled(0, 6));
+    }
+
+    #[test]
+    fn a_screened_test_gets_further_tries_only_if_its_first_has_failed() {
+        let is_settled = |failed| {
+            let outcome = Outcome { tries: Tries { failed, runs: 1 }, ..Outcome::default() };
+            Cutoff { needed: 2, enough: 3, screens: true }.settles(&outcome, 8)
+        };
+
+        assert!(is_settled(0) && !is_settled(1));
     }
 }

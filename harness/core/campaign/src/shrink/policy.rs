@@ -152,7 +152,7 @@ impl Demand {
 
     /// Returns how often a candidate must fail to replace a test that has failed so often.
     pub(super) fn cutoff(self, before: u32) -> Cutoff {
-        Cutoff { needed: before.clamp(1, self.enough), enough: self.enough }
+        Cutoff { needed: before.clamp(1, self.enough), enough: self.enough, screens: false }
     }
 }
 

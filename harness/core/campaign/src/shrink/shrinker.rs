@@ -262,27 +262,6 @@ impl Shrinker {
         Some(Edit::between(&last.spec, candidate))
     }
 
-    /// Returns false for a candidate that is not worth all its tries.
-    fn passes_screening(&mut self, candidate: &TestSpec) -> Result<bool, Failure> {
-        if self.edit_of(candidate).is_none_or(|edit| !self.old_edits.contains(&edit)) {
-            return Ok(true);
-        }
-        if self.rejected.iter().any(|rejected| rejected.test == *candidate) {
-            return Ok(false);
-        }
-
-        let usual = std::mem::replace(&mut self.demand, Demand::OWN_SEED);
-        let outcomes = self.try_in_time(slice::from_ref(candidate), Cutoff::AT_FIRST_FAILURE);
-        self.demand = usual;
-
-        let outcome = outcomes?.remove(0);
-        let has_failed = outcome.first_failure.is_some();
-        if !has_failed {
-            self.rejected.push(Rejected { test: candidate.clone(), checked_tries: outcome.checked_tries() });
-        }
-        Ok(has_failed)
-    }
-
     fn accept(&mut self, candidate: Accepted) {
         // Only further runs can lead back to a larger candidate, and the run of each may hold a whole history.
         if self.policy.method == Method::Exact {
@@ -389,14 +368,16 @@ impl CandidateRunner for Shrinker {
 
     fn best_of(&mut self, rivals: &[TestSpec]) -> Result<Option<TestSpec>, Failure> {
         let tests: Vec<TestSpec> = rivals.iter().map(|candidate| self.without_late_steps(candidate)).collect();
-        if let [test] = &tests[..]
-            && !self.passes_screening(test)?
-        {
+
+        let has_old_edit = |test| self.edit_of(test).is_some_and(|edit| self.old_edits.contains(&edit));
+        let screens = tests.iter().all(has_old_edit);
+        if screens && tests.iter().all(|test| self.rejected.iter().any(|rejected| rejected.test == *test)) {
             self.discounted = 0;
             return Ok(None);
         }
 
-        let cutoff = self.demand.cutoff(self.accepted.last().map_or(0, |last| last.tries.failed));
+        let failures_before = self.accepted.last().map_or(0, |last| last.tries.failed);
+        let cutoff = Cutoff { screens, ..self.demand.cutoff(failures_before) };
         let mut outcomes = self.try_in_time(&tests, cutoff)?;
         self.discounted = outcomes.iter().filter(|outcome| outcome.is_discounted()).count();
 

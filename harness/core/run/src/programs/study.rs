@@ -55,7 +55,7 @@ pub fn study(
         first => first?,
     };
 
-    if first.trunks.is_some() && study.audits_branch {
+    if first.trunks.is_some() && study.audits_branch && !has_ended_early(&first.run, stop) {
         subject.audit(&first.run)?;
     }
 
@@ -124,7 +124,7 @@ impl Subject<'_> {
     fn audit(self, branch: &FinishedRun) -> Result<(), Failure> {
         let again = Repetition::in_temporary_folder(&branch.folder, self.spec)?;
         let report = again.run(|order| order.with(self.study))?;
-        if has_ended_early(branch, self.stop) {
+        if interrupt::requested() {
             return Ok(());
         }
 

@@ -30,8 +30,8 @@ impl FaultScheduler {
         for &step in self.open.iter().filter(|step| !self.entries[**step].is_end) {
             let entry = &self.entries[step];
             let is_endless = match entry.state {
-                // A hold that is as long as the run means "until the end".
                 StepState::InForce { .. } if entry.step.ends_with_later_step() => false,
+                // A hold that is as long as the run means "until the end".
                 StepState::InForce { .. } => entry.step.hold.is_none_or(|hold| hold >= planned),
                 StepState::Waiting { .. } if entry.step.calm().is_some() && !endless.is_empty() => true,
                 StepState::Waiting { .. } if !matches!(entry.step.when, Trigger::At(_)) => entry

@@ -1,10 +1,10 @@
 //! The `/run` of a world. That of the machine is hidden, since its sockets lead out of the world.
 
 use std::fs::{self, File, Metadata};
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
+use grudge_linux::files::reopened;
 use nix::mount::{MsFlags, mount};
 
 use crate::programs::FOLDER_INSIDE;
@@ -33,8 +33,7 @@ pub(super) fn replace(folder: &Path) -> anyhow::Result<()> {
     }
 
     let nothing = None::<&str>;
-    let source = format!("/proc/self/fd/{}", folder.as_raw_fd());
-    Ok(mount(Some(source.as_str()), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
+    Ok(mount(Some(&reopened(&folder)), FOLDER_INSIDE, nothing, MsFlags::MS_BIND, nothing)?)
 }
 
 /// Mounts an empty folder in memory above another.
