@@ -432,6 +432,11 @@ impl FaultScheduler {
     }
 
     fn time_out(&mut self, step: usize, now: Duration, progress: &RunProgress) -> Action {
+        // Other scripts with this trigger would wait for it in vain, too.
+        if !self.entries[step].is_end {
+            self.offer_branch(step);
+        }
+
         let patience = self.patience(step);
         let timed_out = &self.entries[step].step;
         let why = format!("trigger not reached within {patience:?}: {}", timed_out.when);

@@ -6,7 +6,7 @@ use super::{FaultScheduler, ScheduledStep};
 use crate::repeat::unrolled;
 use crate::{Departure, Step, Trigger};
 
-/// Is told the index of each step whose fault is about to be injected. It may return the script with which the run goes
+/// Is told the index of each step whose wait has ended. It may return the script with which the run goes
 /// on, whose [`Prefix`] at that step must be the same.
 pub type OnStep = Box<dyn FnMut(usize) -> Option<Vec<Step>> + Send>;
 
@@ -69,7 +69,7 @@ impl FaultScheduler {
         self.departure.take()
     }
 
-    /// Replaces an entry that is about to begin, and all later ones, if another script takes over there.
+    /// Replaces an entry that is about to begin or to be given up, and all later ones, if another script takes over there.
     pub(super) fn offer_branch(&mut self, entry: usize) {
         let index = self.entries[..entry].iter().filter(|entry| !entry.is_end).count();
         let Some(script) = self.on_step.as_mut().and_then(|on_step| on_step(index)) else { return };

@@ -22,7 +22,7 @@ use crate::explore::space::{LeftOut, SearchSpace};
 use crate::suite::shard::Shard;
 
 /// Its share until each point has had its turn, and afterwards.
-const SHARE_AT_FIRST: u32 = 6;
+const SHARE_AT_FIRST: u32 = 12;
 const SHARE_LATER: u32 = 2;
 
 /// A crash can lose only what was done just before it, and the next write of a key hides that. At this rate, some twenty

@@ -8,6 +8,7 @@
 
 mod point;
 mod point_tests;
+mod warm_up;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

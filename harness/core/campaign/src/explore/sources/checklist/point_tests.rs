@@ -1,13 +1,13 @@
 //! Makes tests of the most urgent points of a checklist, and tells it what has come of them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 use grudge_testbed::nemesis::episodes::{Palette, Tempo};
 use grudge_testbed::nemesis::{Step, Trigger};
 use grudge_testbed::spec::TestSpec;
 use rand_chacha::ChaCha8Rng;
 
+use super::warm_up::WarmUp;
 use super::{Attempt, Checklist, ItemId};
 use crate::explore::chance::draw_seed;
 use crate::explore::knowledge::Knowledge;
@@ -26,6 +26,13 @@ pub(in crate::explore) struct PointTests {
 struct Draft {
     script: Vec<Step>,
     attempts: Vec<Attempt>,
+}
+
+/// What all episodes of a test are drawn with.
+#[derive(Clone, Copy)]
+struct Groundwork<'a> {
+    palette: Palette<'a>,
+    warm_up: WarmUp,
 }
 
 impl PointTests {
@@ -92,10 +99,12 @@ impl PointTests {
         known: &Knowledge,
         rng: &mut ChaCha8Rng,
     ) -> Vec<Draft> {
+        let groundwork = Groundwork { palette, warm_up: WarmUp::of(spec, palette.scale, &known.space.effort) };
+
         let mut draft = Draft { script: spec.script.clone(), attempts: Vec::new() };
         for item in items {
             let before = rng.clone();
-            let script = self.continued(&draft.script, *item, palette, rng);
+            let script = self.continued(&draft.script, *item, groundwork, rng);
 
             let episode = &script[draft.script.len()..];
             if !draft.attempts.is_empty()
@@ -105,7 +114,7 @@ impl PointTests {
             }
 
             let siblings = match known.space.world.has_snapshots() {
-                true => self.other_accidents(*item, &script, draft.script.len(), palette, &before),
+                true => self.other_accidents(*item, &script, draft.script.len(), groundwork, &before),
                 false => Vec::new(),
             };
 
@@ -119,14 +128,12 @@ impl PointTests {
     }
 
     /// Returns a script with the episode of a point at its end.
-    fn continued(&self, script: &[Step], item: ItemId, palette: Palette<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let mut episode = self.checklist.episode(item, palette, rng);
+    fn continued(&self, script: &[Step], item: ItemId, groundwork: Groundwork<'_>, rng: &mut ChaCha8Rng) -> Vec<Step> {
+        let mut episode = self.checklist.episode(item, groundwork.palette, rng);
 
-        // A node that has stored nothing yet can lose nothing.
-        if script.is_empty()
-            && let Trigger::Calm(wait) = &mut episode[0].when
-        {
-            *wait = Duration::from_secs(palette.scale.recovery().as_secs() + 1).max(*wait);
+        // The repetition of an earlier run has to keep its times.
+        if script.is_empty() && self.checklist.earlier_run(item).is_none() {
+            groundwork.warm_up.apply_to(&mut episode[0]);
         }
         [script, &episode].concat()
     }
@@ -138,7 +145,7 @@ impl PointTests {
         item: ItemId,
         script: &[Step],
         first: usize,
-        palette: Palette<'_>,
+        groundwork: Groundwork<'_>,
         rng: &ChaCha8Rng,
     ) -> Vec<Draft> {
         let Some(call) = script.iter().rposition(|step| matches!(step.when, Trigger::File(_))) else {
@@ -146,8 +153,8 @@ impl PointTests {
         };
 
         let mut drafts = Vec::new();
-        for neighbour in self.checklist.neighbours(item, palette.scale.recovery()) {
-            let other = self.continued(&script[..first], neighbour, palette, &mut rng.clone());
+        for neighbour in self.checklist.neighbours(item, groundwork.palette.scale.recovery()) {
+            let other = self.continued(&script[..first], neighbour, groundwork, &mut rng.clone());
 
             if siblings::are_siblings(script, &other, call) {
                 let attempt = self.checklist.begin_attempt(neighbour, first..other.len());
