@@ -85,4 +85,23 @@ mod tests {
         let _next = create();
         assert_eq!([in_use.path().exists(), abandoned.exists()], [true, false]);
     }
+
+    /// An overlay leaves such a folder.
+    #[test]
+    fn an_ordinary_user_removes_a_folder_without_any_rights() {
+        use std::os::unix::fs::PermissionsExt;
+
+        // This takes root's rights on files from this thread alone, and does nothing for other users.
+        nix::unistd::setfsuid(65534.into());
+
+        let parent = tempfile::tempdir_in("/tmp").expect("a temporary folder");
+        let folder = LockedFolder::create(parent.path(), "run-").expect("it is created");
+        let work = folder.path().join("work");
+        fs::create_dir_all(work.join("inner")).expect("it is created");
+        fs::set_permissions(&work, fs::Permissions::from_mode(0o000)).expect("it is ours");
+        assert!(fs::read_dir(&work).is_err(), "the folder has to be closed");
+
+        folder.remove();
+        assert!(!folder.path().exists());
+    }
 }

@@ -9,6 +9,9 @@ from typing import Any
 import duckdb
 from register_server import Engine, EngineError, Server
 
+# A database begins with three headers of 4 KiB.
+HEADER_BYTES = 3 * 4096
+
 
 class DuckDb(Engine):
     """A database, which is created if it is missing."""
@@ -40,7 +43,12 @@ def main() -> None:
     parser.add_argument("--ip", required=True)
     parser.add_argument("--file", required=True)
     parser.add_argument("--checkpoint-after", required=True)
+    parser.add_argument("--remove-unfinished", choices=["false", "true"], default="false")
     options = parser.parse_args()
+
+    is_unfinished = os.path.exists(options.file) and os.path.getsize(options.file) < HEADER_BYTES
+    if is_unfinished and options.remove_unfinished == "true":
+        os.remove(options.file)
 
     try:
         engine = DuckDb(options.file, options.checkpoint_after)

@@ -22,7 +22,7 @@ use locks::Lock;
 use nix::errno::Errno;
 use nix::libc;
 use pipes::Pipe;
-use rustix::fs::{AtFlags, OFlags, SeekFrom, StatxFlags, fcntl_setfl, seek, statx};
+use rustix::fs::{AtFlags, OFlags, SeekFrom, StatxFlags, fcntl_getfl, fcntl_setfl, seek, statx};
 use sockets::{Census, SavedSocket};
 
 use crate::container::{ContainerId, Containers};
@@ -158,6 +158,9 @@ impl<'a> Collector<'a> {
     }
 
     fn pipe_of(&mut self, end: &OwnedFd, file: FileId) -> Result<usize> {
+        // A copy of its bytes would lose the borders of the packets (pipe(2)).
+        ensure!(!fcntl_getfl(end)?.contains(OFlags::DIRECT), "it has a pipe of packets (O_DIRECT)");
+
         let pipes = &mut self.descriptions.pipes;
         if let Some(known) = pipes.iter().position(|pipe| pipe.metadata.ino() == file.inode) {
             return Ok(known);

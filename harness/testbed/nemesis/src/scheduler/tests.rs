@@ -147,6 +147,15 @@ fn a_condition_names_the_target_and_has_a_time_limit() {
 }
 
 #[test]
+fn another_script_takes_over_where_a_trigger_is_given_up() {
+    let with = |fault| script(&format!("step = [{{ when.log = 'elected', within = '2s', fault = '{fault}:here' }}]"));
+    let other = with("pause");
+    let scheduler = FaultScheduler::scripted(&with("kill")).with_branching(Box::new(move |_| Some(other.clone())));
+
+    assert_eq!(play(scheduler, &[], 5_000, &[]).0, play(FaultScheduler::scripted(&with("pause")), &[], 5_000, &[]).0);
+}
+
+#[test]
 fn steps_wait_for_times_and_for_each_other() {
     let text = r#"
         step = [
