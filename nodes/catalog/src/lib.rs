@@ -42,6 +42,7 @@ const THIRD_PARTY: &[&str] = &[
     "tarantool",
     "meilisearch",
     "seaweedfs",
+    "kvrocks",
 ];
 
 /// Small applications, each named after the library that it is built with.
@@ -52,6 +53,7 @@ const APPLICATIONS: &[&str] = &[
     "celery",
     "dbutils",
     "ioredis",
+    "pgqueuer",
     "portalocker",
     "psycopg-pool",
     "redis-py",
