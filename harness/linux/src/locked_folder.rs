@@ -46,6 +46,13 @@ impl LockedFolder {
     }
 }
 
+/// Waits until no process holds the lock of such a folder, and removes it.
+pub fn remove_when_free(folder: &Path) {
+    if File::open(folder.join(LOCK)).and_then(|lock| lock.lock()).is_ok() {
+        remove(folder);
+    }
+}
+
 fn remove_abandoned(parent: &Path, prefix: &str) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     let ours = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));

@@ -1,4 +1,4 @@
-//! `grudge world` and `grudge guest`: the two processes of a [simulated run of programs](grudge_run::programs).
+//! `grudge world`, `grudge guest` and `grudge sweep-trunk`: the processes of a [simulated run of programs](grudge_run::programs).
 
 use std::path::PathBuf;
 
@@ -26,6 +26,12 @@ pub(super) struct GuestArgs {
     bare: bool,
 }
 
+#[derive(Debug, clap::Args)]
+pub(super) struct SweepArgs {
+    /// The temporary folder
+    folder: PathBuf,
+}
+
 #[cfg_attr(not(all(feature = "programs", target_arch = "x86_64")), expect(unused_variables))]
 pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
     programs::check_built()?;
@@ -45,4 +51,9 @@ pub(super) fn guest(args: &GuestArgs) -> Result<Exit, Failure> {
         false => run::test_in_world(RunFolder::open(&args.run)?)?,
     }
     Ok(Exit::Valid)
+}
+
+pub(super) fn sweep(args: &SweepArgs) -> Exit {
+    programs::trunks::sweep(&args.folder);
+    Exit::Valid
 }

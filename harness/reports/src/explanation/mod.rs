@@ -78,6 +78,17 @@ pub struct Curve {
     pub points: Vec<Odds>,
     /// The event at which it rises most, if it rises at all.
     pub jump: Option<Jump>,
+    /// Present if some of the continuations without the violation were not valid either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub others: Option<OtherEndings>,
+}
+
+/// Continuations that have failed in another way, or have no verdict.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct OtherEndings {
+    pub runs: u32,
+    /// The reason of the first.
+    pub reason: String,
 }
 
 /// The continuations of a run from one moment.
@@ -165,13 +176,28 @@ impl Remedy {
 impl Curve {
     pub(super) fn lines(&self) -> Vec<String> {
         let remedy = self.remedy.clause();
-        match &self.jump {
-            None => vec![format!("it makes no difference when {remedy}")],
+        let all = Tries {
+            failed: self.points.iter().map(|odds| odds.tries.failed).sum(),
+            runs: self.points.iter().map(|odds| odds.tries.runs).sum(),
+        };
+
+        let mut lines = match &self.jump {
+            None => {
+                vec![format!(
+                    "if {remedy}, no event makes the failure more likely: at all moments together, {all} runs fail"
+                )]
+            }
             Some(Jump { seconds, event, before, after }) => vec![
                 format!("at {seconds:.3} s {event}"),
                 format!("if {remedy} just before that, {before} runs fail; just after it, {after}"),
             ],
+        };
+
+        if let Some(OtherEndings { runs, reason }) = &self.others {
+            let passed = all.runs.saturating_sub(all.failed);
+            lines.push(format!("that may only hide it: of the {passed} runs without this failure, {runs} are not valid either, as in {reason}"));
         }
+        lines
     }
 }
 
@@ -197,5 +223,21 @@ impl FromIterator<bool> for Tries {
 impl fmt::Display for Tries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.failed, self.runs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remedy_after_which_runs_fail_in_another_way_is_not_taken_for_a_cure() {
+        let points = vec![Odds { seconds: 0.0, tries: Tries { failed: 1, runs: 4 } }];
+        let others = Some(OtherEndings { runs: 2, reason: "processes: crashed".to_owned() });
+
+        assert_eq!(
+            Curve { remedy: Remedy::Restart, points, jump: None, others }.lines()[1],
+            "that may only hide it: of the 3 runs without this failure, 2 are not valid either, as in processes: crashed"
+        );
     }
 }

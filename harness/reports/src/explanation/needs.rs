@@ -76,7 +76,7 @@ impl Needs {
 
         match kept {
             0 if self.test.is_some() => format!("no fault is needed: without any, {whole} runs fail"),
-            _ if kept == all => format!("with all parts, {whole} runs fail"),
+            _ if kept == all => format!("with nothing left out, {whole} runs fail"),
             1 => format!("1 of the {all} faults is enough: with only that one, {whole} runs fail"),
             _ => format!("{kept} of the {all} faults are enough: with only those, {whole} runs fail"),
         }
@@ -169,7 +169,7 @@ mod tests {
 
         let explanation: Explanation = serde_json::from_slice(of_earlier_release.as_bytes()).expect("it is readable");
         let lines = explanation.lines();
-        assert_eq!(lines[0], "with all parts, 4 of 4 runs fail");
+        assert_eq!(lines[0], "with nothing left out, 4 of 4 runs fail");
         assert_eq!(lines[1], "can go if the other parts stay: `at 1s: kill all`; without it 4 of 4 fail");
     }
 }

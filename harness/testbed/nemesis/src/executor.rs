@@ -223,6 +223,11 @@ impl FaultExecutor {
         self.report.unhealed.is_none()
     }
 
+    /// Lets another seed decide the targets and effects of all later faults.
+    pub(super) fn reseed(&mut self, seed: u64) {
+        self.rng = target_rng(seed);
+    }
+
     /// Injects a fault that is not in the schedule, and waits for its proof. Returns none if it has not begun.
     pub(super) async fn inject(
         &mut self,

@@ -17,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow};
 use futures::future::{BoxFuture, poll_immediate};
 use grudge_clients::worker::Overtime;
-use grudge_cluster::fault::{BegunFault, Fault, FaultError};
+use grudge_cluster::fault::{BegunFault, FaultError};
 use grudge_console::stop::Stop;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -46,8 +46,8 @@ mod time_range;
 mod watches;
 
 pub use backend::Backend;
-pub use departure::Departure;
 use departure::PendingDeparture;
+pub use departure::{Departure, LastCrash};
 use executor::FaultTaskResult;
 pub use executor::{FaultExecutor, FaultLog, FaultTask};
 pub use fault_set::{FaultSelector, FaultSet, points};
@@ -157,7 +157,7 @@ struct NemesisState {
     leaders: watch::Receiver<u64>,
     departure: PendingDeparture,
     /// The crash of the departure, until it has begun, and from then on until all other faults have ended.
-    due_crash: Option<Fault>,
+    due_crash: Option<LastCrash>,
     last_crash: Option<BegunFault>,
 }
 
@@ -187,8 +187,9 @@ impl Nemesis {
 
         loop {
             // It comes first, since the end of another fault may let a disk save its data.
-            if let Some(crash) = state.due_crash.take() {
-                state.last_crash = state.executor.inject(UNSCHEDULED, &crash, &mut self).await?;
+            if let Some(LastCrash { fault, seed }) = state.due_crash.take() {
+                state.executor.reseed(seed);
+                state.last_crash = state.executor.inject(UNSCHEDULED, &fault, &mut self).await?;
             }
 
             let ending = Instant::now() >= self.latest_end() || self.is_cut_short();

@@ -5,6 +5,7 @@ mod command;
 mod explain;
 mod files;
 mod search;
+mod shrink;
 mod snapshots;
 mod suites;
 

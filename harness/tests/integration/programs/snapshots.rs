@@ -92,10 +92,16 @@ fn processes_of(folder: &Path) -> usize {
     std::fs::read_dir("/proc").expect("it is mounted").flatten().filter(names_it).count()
 }
 
+fn trunks_in(store: &Path) -> usize {
+    let entries = std::fs::read_dir(store).into_iter().flatten().flatten();
+    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(".trunk-")).count()
+}
+
 #[test]
 fn no_snapshot_outlives_a_search_that_is_killed() {
     let Some(checkout) = Checkout::with_server(KEEPER, "") else { return };
     let folder = checkout.folder.path();
+    let store = folder.join("store/explore-mine");
 
     let mut search = command(folder, &format!("{SEARCH} --faults kill --sources episodes --time 3s"));
     let mut search = search.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the binary was built");
@@ -103,8 +109,10 @@ fn no_snapshot_outlives_a_search_that_is_killed() {
 
     assert!(log.any(|line| line.contains(BRANCH)), "the search has ended without a branch");
     assert!(processes_of(folder) > 1, "the trunk is not seen");
+    assert_eq!(trunks_in(&store), 1);
     search.kill().expect("it still runs");
     search.wait().expect("it is a child");
 
     assert!(wait_until(|| processes_of(folder) == 0), "processes are left");
+    assert_eq!(trunks_in(&store), 0);
 }

@@ -15,7 +15,7 @@ use grudge_checkers::history::Event;
 use grudge_checkers::verdict::Verdict;
 use grudge_lab::{Branch, Branching, Budget, Trial};
 use grudge_reports::CheckRecord;
-use grudge_reports::explanation::{Curve, Explanation, Jump, Needs, Odds, Remedy, Tries, WrongStep};
+use grudge_reports::explanation::{Curve, Explanation, Jump, Needs, Odds, OtherEndings, Remedy, Tries, WrongStep};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::nemesis::schedule::RecordedFault;
 use grudge_testbed::spec::{self, TestSpec};
@@ -24,7 +24,7 @@ use jiff::SignedDuration;
 use super::event::{self, Course};
 use super::resolution::Resolution;
 use super::wrong_step;
-use crate::symptom::Symptom;
+use crate::symptom::{self, Symptom};
 
 /// Restarts take longest, so their curve is the one that is missing if the time ends.
 pub(super) const REMEDIES: [Remedy; 2] = [Remedy::Heal, Remedy::Restart];
@@ -54,8 +54,31 @@ struct Sampler<'a> {
     budget: Budget,
     /// The times at which anything happens, in order.
     times: &'a [Duration],
-    /// The continuations of some of these, by index.
+    /// The end of the main phase.
+    main_phase: Duration,
+    /// The continuations of some of those times, by index.
     points: BTreeMap<usize, Tries>,
+    others: Option<OtherEndings>,
+}
+
+/// The end of a continuation.
+enum Ending {
+    SameFailure,
+    Valid,
+    /// It has failed in another way, or has no verdict, for this reason.
+    Other(String),
+}
+
+impl Ending {
+    fn of(trial: &Trial, symptom: &Symptom) -> Ending {
+        let symptoms = Symptom::of_trial(trial);
+        if symptom.is_among(&symptoms) {
+            return Ending::SameFailure;
+        }
+
+        let doubt = || symptom::doubt(trial.judgements(), &symptoms).map(|doubt| symptom::brief(&doubt));
+        symptoms.first().map(Symptom::to_string).or_else(doubt).map_or(Ending::Valid, Ending::Other)
+    }
 }
 
 /// Explains the symptom of a test. Returns none if the time ends first, or the test does not show it.
@@ -81,14 +104,25 @@ pub(crate) fn of_test(
     let spec = &trial.spec.clone();
 
     let run = Course::of(&mut trial, Duration::ZERO)?;
-    let times = &run.times();
+    let main_phase = end_of_main_phase(spec, &run);
+    let all_times = run.times();
 
     // Of equal curves, the later is shown first.
     let mut curves = Vec::new();
     for remedy in REMEDIES.into_iter().filter(|_| resolution.continuations > 0) {
-        let sampler = Sampler { spec, symptom, remedy, resolution, branching, budget, times, points: BTreeMap::new() };
+        // Programs are crashed by the nemesis, which ends with the main phase.
+        let is_possible =
+            |time: &Duration| remedy == Remedy::Heal || branching.world().checks_replicas() || *time < main_phase;
+        let times = &all_times[..all_times.partition_point(is_possible).max(1)];
+
+        let points = BTreeMap::new();
+        let sampler =
+            Sampler { spec, symptom, remedy, resolution, branching, budget, times, main_phase, points, others: None };
         curves.splice(..0, sampler.into_curve(&run)?);
     }
+
+    // Without faults, their end is no remedy. A jump still shows when chance has decided.
+    curves.retain(|curve| curve.remedy != Remedy::Heal || curve.jump.is_some() || !run.schedule.faults.is_empty());
 
     curves.sort_by_key(|curve| Reverse(Significance::of(curve, spec, &run)));
 
@@ -100,6 +134,12 @@ pub(crate) fn of_test(
 
     let wrong_step = wrong_step::by_invariant(spec, branching)?.or(answer);
     Ok((wrong_step.is_some() || !curves.is_empty()).then_some(TurningPoints { curves, wrong_step }))
+}
+
+/// Returns the planned end of the main phase, or a moment after its last fault if that has begun in overtime.
+fn end_of_main_phase(spec: &TestSpec, run: &Course) -> Duration {
+    let after_faults = run.schedule.faults.iter().map(|fault| event::time(fault.start) + Duration::from_nanos(1));
+    after_faults.fold(spec::to_std(spec.time), Duration::max)
 }
 
 /// Returns a run that is the same up to the first violation of this one, and ends soon afterwards, if there is one.
@@ -158,7 +198,7 @@ impl Significance {
             Remedy::Heal => Significance::Faults,
             // The test needs a fault, and the restart has served as one.
             Remedy::Restart if faults.first().is_some_and(|first| at < event::time(first.start)) => Significance::None,
-            Remedy::Restart if at < spec::to_std(spec.time) + AFTERMATH => Significance::Damage,
+            Remedy::Restart if at < end_of_main_phase(spec, run) + AFTERMATH => Significance::Damage,
             Remedy::Restart => Significance::None,
         }
     }
@@ -177,13 +217,14 @@ impl Sampler<'_> {
         });
 
         let odds = |(index, tries): (&usize, &Tries)| Odds { seconds: self.times[*index].as_secs_f64(), tries: *tries };
-        Ok(Some(Curve { remedy: self.remedy, points: self.points.iter().map(odds).collect(), jump }))
+        let points = self.points.iter().map(odds).collect();
+        Ok(Some(Curve { remedy: self.remedy, points, jump, others: self.others }))
     }
 
     /// Returns the index of the event at which the probability rises most; none if the time ends first.
     fn steepest(&mut self) -> Result<Option<usize>, Failure> {
         let last = self.times.len() - 1;
-        let main = spec::to_std(self.spec.time).min(self.times[last]);
+        let main = self.main_phase.min(self.times[last]);
         let parts = self.resolution.parts;
         let grid = (0..=parts).map(|part| self.times.partition_point(|time| *time <= main * part / parts) - 1);
 
@@ -230,11 +271,16 @@ impl Sampler<'_> {
         let branches = (0..self.resolution.continuations.into()).map(|seed| Branch { at, seed, restarts });
 
         let Sampler { spec, symptom, budget, .. } = *self;
-        let failures =
-            self.branching.collect(spec, branches, budget, |trial| Ok(symptom.is_among(&Symptom::of_trial(&trial))))?;
+        let endings = self.branching.collect(spec, branches, budget, |trial| Ok(Ending::of(&trial, symptom)))?;
 
-        let is_complete = failures.len() == self.resolution.continuations as usize;
-        self.points.insert(index, failures.into_iter().collect());
+        let is_complete = endings.len() == self.resolution.continuations as usize;
+        self.points.insert(index, endings.iter().map(|ending| matches!(ending, Ending::SameFailure)).collect());
+
+        for ending in endings {
+            if let Ending::Other(reason) = ending {
+                self.others.get_or_insert(OtherEndings { runs: 0, reason }).runs += 1;
+            }
+        }
         Ok(is_complete)
     }
 }

@@ -10,7 +10,7 @@ use grudge_testbed::console::interrupt;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::spec::TestSpec;
 
-use super::undecided::UndecidedChecks;
+use super::standard::Standard;
 use crate::symptom::{self, Symptom};
 
 /// The seeds with which it is measured how reliably a test fails. They are not those that it was chosen by.
@@ -79,8 +79,8 @@ pub(crate) struct Attempts<'a> {
     pub(crate) seeds: Seeds,
     /// Without one, each test has all its tries.
     pub(crate) cutoff: Option<Cutoff>,
-    /// If present, a failure counts only if its run has left no other checks undecided.
-    pub(crate) tolerated: Option<&'a UndecidedChecks>,
+    /// If present, a failure counts only if its run meets this.
+    pub(crate) standard: Option<&'a Standard>,
     /// The test of which they are variants, if any. A snapshot before their first change can serve the next variant.
     pub(crate) original: Option<&'a TestSpec>,
     pub(crate) budget: Budget,
@@ -92,7 +92,7 @@ pub(crate) struct Outcome {
     pub(crate) tries: Tries,
     /// The number of those that were not checked to their end.
     unchecked: u32,
-    /// The number of failures that do not count, since they have left too much undecided.
+    /// The number of failures that do not count, since they do not meet the standard.
     discounted: u32,
     pub(crate) first_failure: Option<Trial>,
     /// The error of the first run that the harness could not finish. Such a run is no try.
@@ -102,7 +102,7 @@ pub(crate) struct Outcome {
 /// The end of one run.
 enum Try {
     Failed(Box<Trial>),
-    /// It has failed, but has left a check undecided that is not [tolerated](Attempts::tolerated).
+    /// It has failed, but does not meet the [standard](Attempts::standard).
     Discounted,
     Passed,
     Unchecked,
@@ -111,7 +111,7 @@ enum Try {
 impl<'a> Attempts<'a> {
     /// Returns attempts in which each test has all its tries, and every failure counts.
     pub(crate) fn new(lab: &'a mut Lab, goal: &'a Goal, seeds: Seeds, budget: Budget) -> Attempts<'a> {
-        Attempts { lab, goal, seeds, cutoff: None, tolerated: None, original: None, budget }
+        Attempts { lab, goal, seeds, cutoff: None, standard: None, original: None, budget }
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {
@@ -143,10 +143,10 @@ impl<'a> Attempts<'a> {
             Some(Job { label, ..sharing.job(&tests[label], seed) })
         });
 
-        let Attempts { goal, cutoff, tolerated, budget, .. } = *self;
+        let Attempts { goal, cutoff, standard, budget, .. } = *self;
         let mut outcomes: Vec<Outcome> = tests.iter().map(|_| Outcome::default()).collect();
 
-        let examine = |trial| Ok(Try::of(trial, goal, tolerated));
+        let examine = |trial| Ok(Try::of(trial, goal, standard));
         self.lab.run_each(jobs, budget, examine, |job, ended| {
             let outcome = &mut outcomes[job.label];
             match ended {
@@ -224,7 +224,7 @@ impl Cutoff {
 }
 
 impl Try {
-    fn of(trial: Trial, goal: &Goal, tolerated: Option<&UndecidedChecks>) -> Try {
+    fn of(trial: Trial, goal: &Goal, standard: Option<&Standard>) -> Try {
         let has_failed = goal.is_met_by(&trial);
         tracing::debug!(
             "a try has {} after {:.2} s: {} for {:#}, seed {}, steps {}",
@@ -237,7 +237,7 @@ impl Try {
         );
 
         if has_failed {
-            let counts = tolerated.is_none_or(|checks| checks.cover(trial.judgements()));
+            let counts = standard.is_none_or(|standard| standard.is_met_by(&trial));
             if counts { Try::Failed(Box::new(trial)) } else { Try::Discounted }
         } else if symptom::doubt(trial.judgements(), &Symptom::of_trial(&trial)).is_some() {
             Try::Unchecked

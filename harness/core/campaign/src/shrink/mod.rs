@@ -37,6 +37,7 @@ mod policy;
 mod search;
 mod shrinker;
 mod shrunk_test;
+mod standard;
 #[cfg(test)]
 mod tests;
 mod time_limit;

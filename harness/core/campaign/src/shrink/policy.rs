@@ -108,7 +108,7 @@ impl Policy {
             Method::Exact => (Seeds::OwnAndLowest { count: self.tries }, (self.tries / ENOUGH_ONE_IN).max(1)),
             Method::Statistical => (Seeds::Own { tries: self.tries }, 1),
         };
-        Demand { seeds, enough, must_decide: true }
+        Demand { seeds, enough, keeps_standard: true }
     }
 
     /// Returns the demands of the last stages. In each, the smallest candidate loses every fault without which any of its
@@ -117,7 +117,7 @@ impl Policy {
     pub(super) fn pruning(self) -> Vec<Demand> {
         // The first stage takes one run for each candidate, and so gets through a long script in little time.
         let stages = [Seeds::Own { tries: 1 }, Seeds::OwnAndLowest { count: PRUNING_FACTOR * self.tries }];
-        let demands = stages.map(|seeds| Demand { seeds, enough: 1, must_decide: false });
+        let demands = stages.map(|seeds| Demand { seeds, enough: 1, keeps_standard: false });
 
         if self.trusts_original() { demands.into() } else { Vec::new() }
     }
@@ -135,9 +135,8 @@ pub(super) struct Demand {
     pub(super) seeds: Seeds,
     /// The number of failures beyond which none are asked for.
     enough: u32,
-    /// Set if it may leave no further check [undecided](super::undecided), so that the result is valid once the defect
-    /// is fixed.
-    pub(super) must_decide: bool,
+    /// Set if it has to meet the [standard](super::standard) of the test that it replaces.
+    pub(super) keeps_standard: bool,
 }
 
 /// The runs of an exact result with seeds by which it was not chosen.
@@ -148,7 +147,7 @@ pub(super) struct Measurement {
 
 impl Demand {
     /// One failure with the candidate's own seed.
-    pub(super) const OWN_SEED: Demand = Demand { seeds: Seeds::Own { tries: 1 }, enough: 1, must_decide: true };
+    pub(super) const OWN_SEED: Demand = Demand { seeds: Seeds::Own { tries: 1 }, enough: 1, keeps_standard: true };
 
     /// Returns how often a candidate must fail to replace a test that has failed so often.
     pub(super) fn cutoff(self, before: u32) -> Cutoff {

@@ -176,7 +176,7 @@ impl fmt::Display for SearchStats {
 
         write!(f, "{all} candidates tried: {failed} still failed, ")?;
         if *discounted > 0 {
-            write!(f, "{discounted} failed but left another check unknown, ")?;
+            write!(f, "{discounted} failed but left another check unknown or ran over their time, ")?;
         }
         write!(f, "{passed} no longer failed, {refused} refused")?;
 

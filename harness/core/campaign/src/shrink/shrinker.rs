@@ -18,6 +18,7 @@ use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
 use super::edit::Edit;
 use super::policy::{Demand, Measurement, Method, Origin, Policy};
 use super::shrunk_test::RELIABLE;
+use super::standard::Standard;
 use super::time_limit::TimeLimit;
 use super::undecided::UndecidedChecks;
 use super::{
@@ -237,8 +238,7 @@ impl Shrinker {
 
     /// Runs candidates as far as the time allows.
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Cutoff) -> Result<Vec<Outcome>, Failure> {
-        let smallest = self.last_failure().filter(|_| self.demand.must_decide);
-        let tolerated = smallest.map(|trial| UndecidedChecks::of(trial.judgements()));
+        let standard = self.last_failure().filter(|_| self.demand.keeps_standard).map(Standard::of);
         let Shrinker { lab, goal, policy, demand, time, accepted, .. } = self;
         let original = accepted.last().map(|last| &last.trial.spec);
 
@@ -249,7 +249,7 @@ impl Shrinker {
             goal,
             seeds: demand.seeds,
             cutoff: Some(cutoff),
-            tolerated: tolerated.as_ref(),
+            standard: standard.as_ref(),
             original,
             budget,
         };

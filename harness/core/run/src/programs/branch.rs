@@ -12,7 +12,7 @@ use grudge_linux::simulation::{self, BranchPoint, Request};
 use grudge_testbed::cluster::platform;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::fault::{Fault, KillFault, PowerFault, Preparation, Targets};
-use grudge_testbed::nemesis::{Departure, FaultScheduler, Step};
+use grudge_testbed::nemesis::{Departure, FaultScheduler, LastCrash, Step};
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::{RunFolder, WORLD};
 use serde::Deserialize;
@@ -87,7 +87,7 @@ pub(crate) fn departure(spec: &TestSpec, folder: &RunFolder) -> Option<Departure
 
         let branch = announced(&folder).unwrap_or(first);
         simulation::tell(&Request::Reseed(branch.seed))?;
-        io::Result::Ok(branch.restarts.then_some(crash))
+        io::Result::Ok(branch.restarts.then_some(LastCrash { fault: crash, seed: branch.seed }))
     };
     Some(Box::new(|start| depart(start).map(|crash| crash.expect("a world knows its own requests")).boxed()))
 }

@@ -6,6 +6,7 @@
 
 mod doctor;
 pub(crate) mod protocol;
+mod sweeper;
 mod trunk;
 
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ use grudge_testbed::spec::{Past, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::System;
 use protocol::Growth;
+pub use sweeper::sweep;
 use trunk::{Outcome, Trunk};
 
 use super::order::Report;

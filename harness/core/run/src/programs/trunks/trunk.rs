@@ -19,13 +19,14 @@ use jiff::Timestamp;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::protocol::{self, Command, Event, Growth};
+use super::sweeper::Sweeper;
 use crate::programs::order::Order;
 use crate::programs::{POLL_INTERVAL, environment, supervisor_command};
 use crate::scratch::Scratch;
 use crate::sim::Study;
 
 /// The beginning of the name of its folder.
-const SCRATCH_PREFIX: &str = ".trunk-";
+pub(super) const SCRATCH_PREFIX: &str = ".trunk-";
 
 pub(super) struct Trunk {
     /// Its snapshots, oldest first.
@@ -52,6 +53,7 @@ struct Supervisor {
     errors: File,
     /// The thread that has started it, and with which it would end. It passes on the events.
     thread: Option<JoinHandle<io::Result<ExitStatus>>>,
+    _sweeper: Sweeper,
 }
 
 /// The end of a run.
@@ -156,6 +158,8 @@ impl Supervisor {
         let (own_events, its_events) = io::pipe()?;
         command.stdin(its_commands).stdout(its_events).stderr(errors.try_clone()?);
 
+        let sweeper = Sweeper::start(folder, own_events.try_clone()?).context("cannot run `grudge sweep-trunk`")?;
+
         let (event_sender, events) = mpsc::channel();
         let (process_sender, process) = mpsc::channel();
         let thread = thread::Builder::new().spawn(move || {
@@ -171,7 +175,7 @@ impl Supervisor {
         })?;
 
         let process = process.recv().context("cannot run `grudge world`")??;
-        Ok(Supervisor { process, commands, events, errors, thread: Some(thread) })
+        Ok(Supervisor { process, commands, events, errors, thread: Some(thread), _sweeper: sweeper })
     }
 
     /// It may have ended.
