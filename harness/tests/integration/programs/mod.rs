@@ -5,7 +5,6 @@ mod command;
 mod explain;
 mod files;
 mod search;
-mod shrink;
 mod snapshots;
 mod suites;
 

@@ -14,6 +14,7 @@ use grudge_testbed::spec::TestSpec;
 use grudge_testbed::spec::require::Require;
 use jiff::SignedDuration;
 
+use super::standard::Standard;
 use super::{
     CandidateRunner, Goal, Origin, Original, SearchStats, ShrinkSearch, Shrinker, omissions, passes, scripted,
 };
@@ -340,6 +341,19 @@ fn shrunk_with_a_required_election(origin: Origin) -> (TestSpec, SearchStats) {
 
     let end = shrinker.search(&Original { spec: &spec, schedule: &schedule, moment: None }, &|_| {});
     (shrinker.last_failure().expect("it fails again").spec.clone(), end.expect("it can be run").tried)
+}
+
+#[test]
+fn a_rate_at_which_the_fault_only_comes_in_overtime_is_no_reduction() {
+    let at_rate = |rate: f64| {
+        let test = "system = 'raft'\ntime = '2s'\nrequire.ok = 1\n\
+                    script = [{ when = { acknowledged = 40 }, within = '1m', fault = { kill = 'one' }, hold = '0s' }]";
+        Lab::simulator(None).run_one(TestSpec { rate: Some(rate), ..parsed(test) }).expect("it runs")
+    };
+    let standard = Standard::of(&at_rate(100.0));
+
+    assert!(standard.is_met_by(&at_rate(50.0)));
+    assert!(!standard.is_met_by(&at_rate(5.0)));
 }
 
 #[test]
