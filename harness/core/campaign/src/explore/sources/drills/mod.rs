@@ -1,7 +1,8 @@
 //! Drills: scripts of plain situations that every cluster meets sooner or later. There are few of them, but a search of
 //! slow programs may end before it has drawn them by chance.
 //!
-//! They take turns, and each run has another seed and other parameters of the system. The user's own come first.
+//! They take turns, and each run has another seed. The first run of each draws the parameters of the system, and so do
+//! half of the later ones. The user's own drills come first.
 
 mod file;
 mod times;
@@ -12,6 +13,7 @@ use file::Cast;
 pub use file::DrillFile;
 use grudge_testbed::fault::FaultKind;
 use grudge_testbed::spec::TestSpec;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::episodes::records_files;
@@ -45,8 +47,8 @@ const BUILT_IN: [(&str, &str); 13] = scripts![
     "succession",
 ];
 
-/// Its share until each drill has had its turn, and afterwards.
-const SHARE_AT_FIRST: u32 = 12;
+/// Its shares in the first rounds, in each of which every drill has one turn, and afterwards.
+const SHARES_AT_FIRST: [u32; 2] = [12, 6];
 const SHARE_LATER: u32 = 2;
 
 pub(super) struct Drills {
@@ -121,8 +123,8 @@ impl Source for Drills {
     }
 
     fn claim(&self, _: &Knowledge) -> Option<Claim> {
-        let share = if self.drawn < self.all.len() { SHARE_AT_FIRST } else { SHARE_LATER };
-        (!self.all.is_empty()).then_some(Claim::Share(share))
+        let round = self.drawn.checked_div(self.all.len())?;
+        Some(Claim::Share(SHARES_AT_FIRST.get(round).copied().unwrap_or(SHARE_LATER)))
     }
 
     fn next(&mut self, id: TestId, known: &mut Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
@@ -190,7 +192,10 @@ impl Drill {
     /// Draws its test in a round, with a seed and parameters of the system.
     pub(super) fn draw(&self, round: usize, known: &Knowledge, rng: &mut ChaCha8Rng) -> Option<TestSpec> {
         let mut spec = self.file.test(&self.cast, round, known).ok()?;
-        if known.uses(Mechanism::Settings) {
+
+        // Drawn parameters make rare work frequent, but can hide what the system does as its user runs it. With four
+        // of them, only one test in sixteen would be left unchanged. So half of the repetitions draw none.
+        if known.uses(Mechanism::Settings) && (round == 0 || rng.random()) {
             known.space.draw_parameters(&mut spec, rng);
         }
 

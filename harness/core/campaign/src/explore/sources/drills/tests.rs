@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::spec::Overrides;
+use rand::SeedableRng;
 
 use super::*;
 use crate::explore::SearchRequest;
@@ -106,4 +107,15 @@ fn a_mistake_in_a_file_is_named_with_its_step() {
 fn a_repetition_that_no_test_could_have_is_refused() {
     let refusal = DrillFile::parse("mine", "[[script]]\nwhen = { at = '3s' }\nfault = 'kill:one'\nrepeat = 2").err();
     assert!(refusal.is_some_and(|why| why.contains("a step with `at` cannot be repeated")));
+}
+
+#[test]
+fn about_half_of_the_repetitions_leave_the_parameters_alone() {
+    let mut known = etcd("all", Overrides::default());
+    let drills = Drills::new(&mut known, &[]);
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+
+    let tests = (1..=100).filter_map(|round| drills.all[0].draw(round, &known, &mut rng));
+    let unchanged = tests.filter(|test| test.parameters.is_empty()).count();
+    assert!((40..70).contains(&unchanged), "{unchanged} of 100 with the seed 1");
 }
