@@ -75,6 +75,13 @@ pub(crate) fn doubt(judgements: &[CheckRecord], symptoms: &[Symptom]) -> Option<
     counted.find_map(|record| Some(format!("{}: {}", record.checker, record.verdict.reason()?)))
 }
 
+/// Returns the first symptom of a run, or else the reason why it was not checked; none if it is valid.
+pub(crate) fn why_not_valid(trial: &Trial) -> Option<String> {
+    let symptoms = Symptom::of_trial(trial);
+    let unchecked = || doubt(trial.judgements(), &symptoms).map(|doubt| brief(&doubt));
+    symptoms.first().map(Symptom::to_string).or_else(unchecked)
+}
+
 impl From<Symptom> for SymptomRecord {
     fn from(Symptom { finding, reason }: Symptom) -> SymptomRecord {
         let anomaly = finding.kind().or_else(|| finding.anomaly().map(str::to_owned));

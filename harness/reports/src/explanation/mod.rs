@@ -83,7 +83,7 @@ pub struct Curve {
     pub others: Option<OtherEndings>,
 }
 
-/// Continuations that have failed in another way, or have no verdict.
+/// Runs that have failed in another way, or have no verdict.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OtherEndings {
     pub runs: u32,
@@ -195,9 +195,17 @@ impl Curve {
 
         if let Some(OtherEndings { runs, reason }) = &self.others {
             let passed = all.runs.saturating_sub(all.failed);
-            lines.push(format!("that may only hide it: of the {passed} runs without this failure, {runs} are not valid either, as in {reason}"));
+            let others = format!("of the {passed} runs without this failure, {runs} are not valid either");
+            lines.push(format!("that may only hide it: {others}, as in {reason}"));
         }
         lines
+    }
+}
+
+impl OtherEndings {
+    /// Adds a run to these, or makes it the first.
+    pub fn count(others: &mut Option<OtherEndings>, reason: String) {
+        others.get_or_insert(OtherEndings { runs: 0, reason }).runs += 1;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Tries;
+use super::{OtherEndings, Tries};
 
 /// A part counts as needed if the runs without it would all have passed by luck with at most this chance.
 const MAX_LUCK: f64 = 0.1;
@@ -40,6 +40,9 @@ pub struct Need {
     pub kind: Option<String>,
     /// The runs without it.
     pub without: Tries,
+    /// The runs without it that were not valid for another reason. Those without a verdict are not among `without`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub others: Option<OtherEndings>,
     /// Faults with each of which in its place the test has failed, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub instead: Vec<Substitute>,
@@ -60,12 +63,12 @@ pub struct Substitute {
 impl Needs {
     /// Returns true if there was no time for a run without any part.
     pub fn is_untried(&self) -> bool {
-        self.left_out.is_empty() && self.parts.iter().all(|need| need.without.runs == 0)
+        self.left_out.is_empty() && self.parts.iter().all(|need| need.without.runs == 0 && need.others.is_none())
     }
 
     /// Returns a line about the whole, and one for each part.
     pub(crate) fn lines(&self) -> Vec<String> {
-        let parts = self.parts.iter().map(|need| self.line(need));
+        let parts = self.parts.iter().map(|need| self.line(need) + &need.caveat());
         [self.summary()].into_iter().chain(parts).collect()
     }
 
@@ -103,7 +106,17 @@ impl Needs {
 impl Need {
     /// Returns one that nothing is known to replace.
     pub fn new(part: String, without: Tries) -> Need {
-        Need { part, kind: None, without, instead: Vec::new() }
+        Need { part, kind: None, without, others: None, instead: Vec::new() }
+    }
+
+    /// Returns the end of its line. Another failure may have ended a run before this one could show.
+    fn caveat(&self) -> String {
+        match &self.others {
+            Some(OtherEndings { runs, reason }) if self.without.failed == 0 => {
+                format!("; but {runs} of the runs without it ended in another way, as in {reason}")
+            }
+            _ => String::new(),
+        }
     }
 
     /// Says that it or one of its substitutes has to come.
@@ -159,6 +172,19 @@ mod tests {
 
         let expected = "one cause is needed; either will do: `pause` or `kill 1` together with `kill 2`; with neither";
         assert!(need.choice(true).starts_with(expected), "{}", need.choice(true));
+    }
+
+    #[test]
+    fn a_fault_without_which_no_run_has_a_verdict_is_explained_with_the_reason() {
+        let others = Some(OtherEndings { runs: 4, reason: "simulation: an unsupported call".to_owned() });
+        let parts = vec![Need { others, ..Need::new("kill all".to_owned(), Tries::default()) }];
+        let needs = Needs { whole: Tries { failed: 4, runs: 4 }, parts, left_out: vec![], test: None, curves: vec![] };
+
+        assert!(!needs.is_untried());
+        assert_eq!(
+            needs.lines()[1],
+            "not tried: kill all; but 4 of the runs without it ended in another way, as in simulation: an unsupported call"
+        );
     }
 
     #[test]

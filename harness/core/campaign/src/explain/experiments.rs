@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use grudge_lab::{Budget, Lab};
-use grudge_reports::explanation::Tries;
+use grudge_reports::explanation::{OtherEndings, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::spec::TestSpec;
 
@@ -28,11 +28,12 @@ pub(super) struct Experiments<'a> {
 }
 
 /// What the runs with one set of faults have shown.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 struct Evidence {
     /// The number of runs that were asked for.
     planned: u32,
     tries: Tries,
+    others: Option<OtherEndings>,
     failing_seed: Option<u64>,
 }
 
@@ -52,19 +53,24 @@ impl<'a> Experiments<'a> {
         self.evidence(faults).tries
     }
 
+    /// Returns those of its runs that have failed in another way, or were not checked.
+    pub(super) fn others(&self, faults: &[usize]) -> Option<OtherEndings> {
+        self.evidence(faults).others
+    }
+
     /// Returns the test with these faults, and with the seed with which it has failed.
     pub(super) fn test(&self, faults: &[usize]) -> TestSpec {
         let test = self.reproduction.with_only(faults);
         TestSpec { seed: self.evidence(faults).failing_seed.or(self.lucky_seed).unwrap_or(test.seed), ..test }
     }
 
-    /// Returns how often a test fails in so many runs, as far as the time allows.
-    pub(super) fn measure(&mut self, test: &TestSpec, tries: u32) -> Result<Tries, Failure> {
-        Ok(self.run(test, tries, None)?.checked_tries())
+    /// Runs a test so many times, as far as the time allows.
+    pub(super) fn measure(&mut self, test: &TestSpec, tries: u32) -> Result<Outcome, Failure> {
+        self.run(test, tries, None)
     }
 
     fn evidence(&self, faults: &[usize]) -> Evidence {
-        self.seen.get(faults).copied().unwrap_or_default()
+        self.seen.get(faults).cloned().unwrap_or_default()
     }
 
     fn run(&mut self, test: &TestSpec, tries: u32, cutoff: Option<Cutoff>) -> Result<Outcome, Failure> {
@@ -86,8 +92,9 @@ impl Oracle for Experiments<'_> {
             let outcome = self.run(&self.test(faults), tries, Some(Cutoff::AT_FIRST_FAILURE))?;
             let failing_seed = outcome.first_failure.as_ref().map(|trial| trial.spec.seed);
 
-            evidence = Evidence { planned: tries, tries: outcome.checked_tries(), failing_seed };
-            self.seen.insert(faults.to_vec(), evidence);
+            evidence =
+                Evidence { planned: tries, tries: outcome.checked_tries(), others: outcome.others, failing_seed };
+            self.seen.insert(faults.to_vec(), evidence.clone());
         }
 
         self.lucky_seed = evidence.failing_seed.or(self.lucky_seed);

@@ -82,10 +82,12 @@ fn find(
             with: faults[1..].iter().map(|other| reproduction.describe(*other)).collect(),
         };
 
+        let rest = subsets::without(&smallest, fault);
         parts.push(Need {
             part: reproduction.describe(fault),
             kind: Some(reproduction.kind(fault).to_owned()),
-            without: experiments.tries(&subsets::without(&smallest, fault)),
+            without: experiments.tries(&rest),
+            others: experiments.others(&rest),
             instead: instead.into_iter().map(substitute).collect(),
         });
     }
@@ -97,7 +99,7 @@ fn find(
 
 /// Measures how often a set of faults fails that has done so before.
 fn rate(faults: &[usize], experiments: &mut Experiments<'_>, tries: u32) -> Result<Tries, Failure> {
-    let measured = experiments.measure(&experiments.test(faults), tries)?;
+    let measured = experiments.measure(&experiments.test(faults), tries)?.checked_tries();
     if measured.failed > 0 {
         return Ok(measured);
     }
@@ -116,11 +118,12 @@ fn settings(test: &TestSpec, experiments: &mut Experiments<'_>, tries: u32) -> R
         let mut omissions = omissions::of_settings(&plainest).into_iter();
         let Some(next) = omissions.find(|it| needs.iter().all(|need| need.part != it.part)) else { return Ok(needs) };
 
-        let without = experiments.measure(&next.test, tries)?;
+        let outcome = experiments.measure(&next.test, tries)?;
+        let without = outcome.checked_tries();
         if without.failed > 0 {
             plainest = next.test;
         }
-        needs.push(Need::new(next.part, without));
+        needs.push(Need { others: outcome.others, ..Need::new(next.part, without) });
     }
 }
 

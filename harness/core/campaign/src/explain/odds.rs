@@ -71,13 +71,10 @@ enum Ending {
 
 impl Ending {
     fn of(trial: &Trial, symptom: &Symptom) -> Ending {
-        let symptoms = Symptom::of_trial(trial);
-        if symptom.is_among(&symptoms) {
+        if symptom.is_among(&Symptom::of_trial(trial)) {
             return Ending::SameFailure;
         }
-
-        let doubt = || symptom::doubt(trial.judgements(), &symptoms).map(|doubt| symptom::brief(&doubt));
-        symptoms.first().map(Symptom::to_string).or_else(doubt).map_or(Ending::Valid, Ending::Other)
+        symptom::why_not_valid(trial).map_or(Ending::Valid, Ending::Other)
     }
 }
 
@@ -278,7 +275,7 @@ impl Sampler<'_> {
 
         for ending in endings {
             if let Ending::Other(reason) = ending {
-                self.others.get_or_insert(OtherEndings { runs: 0, reason }).runs += 1;
+                OtherEndings::count(&mut self.others, reason);
             }
         }
         Ok(is_complete)

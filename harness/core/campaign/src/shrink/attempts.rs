@@ -4,7 +4,7 @@ use std::iter;
 use std::ops::ControlFlow;
 
 use grudge_lab::{Budget, Job, Lab, Snapshots, Study, Trial};
-use grudge_reports::explanation::Tries;
+use grudge_reports::explanation::{OtherEndings, Tries};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::finding::Findings;
@@ -94,6 +94,8 @@ pub(crate) struct Outcome {
     unchecked: u32,
     /// The number of failures that do not count, since they do not meet the standard.
     discounted: u32,
+    /// Those that have failed in another way, or were not checked.
+    pub(crate) others: Option<OtherEndings>,
     pub(crate) first_failure: Option<Trial>,
     /// The error of the first run that the harness could not finish. Such a run is no try.
     pub(super) refusal: Option<Failure>,
@@ -105,7 +107,10 @@ enum Try {
     /// It has failed, but does not meet the [standard](Attempts::standard).
     Discounted,
     Passed,
-    Unchecked,
+    /// It has only this other symptom.
+    FailedOtherwise(String),
+    /// It was not checked to its end, for this reason.
+    Unchecked(String),
 }
 
 impl<'a> Attempts<'a> {
@@ -238,11 +243,13 @@ impl Try {
 
         if has_failed {
             let counts = standard.is_none_or(|standard| standard.is_met_by(&trial));
-            if counts { Try::Failed(Box::new(trial)) } else { Try::Discounted }
-        } else if symptom::doubt(trial.judgements(), &Symptom::of_trial(&trial)).is_some() {
-            Try::Unchecked
-        } else {
-            Try::Passed
+            return if counts { Try::Failed(Box::new(trial)) } else { Try::Discounted };
+        }
+
+        match symptom::why_not_valid(&trial) {
+            None => Try::Passed,
+            Some(reason) if Symptom::of_trial(&trial).is_empty() => Try::Unchecked(reason),
+            Some(symptom) => Try::FailedOtherwise(symptom),
         }
     }
 }
@@ -261,9 +268,14 @@ impl Outcome {
                 self.tries.add(false);
                 self.discounted += 1;
             }
-            Try::Unchecked => {
+            Try::FailedOtherwise(symptom) => {
+                self.tries.add(false);
+                OtherEndings::count(&mut self.others, symptom);
+            }
+            Try::Unchecked(reason) => {
                 self.tries.add(false);
                 self.unchecked += 1;
+                OtherEndings::count(&mut self.others, reason);
             }
         }
     }
@@ -301,6 +313,16 @@ mod tests {
 
         assert_eq!(outcome.tries, Tries { failed: 0, runs: 1 });
         assert_eq!(outcome.checked_tries(), Tries { failed: 1, runs: 1 });
+    }
+
+    #[test]
+    fn another_failure_is_a_checked_try_and_is_remembered() {
+        let mut outcome = Outcome::default();
+        outcome.count(Try::FailedOtherwise("processes: crashed".to_owned()));
+        outcome.count(Try::Unchecked("no operation succeeded".to_owned()));
+
+        assert_eq!(outcome.checked_tries(), Tries { failed: 0, runs: 1 });
+        assert_eq!(outcome.others, Some(OtherEndings { runs: 2, reason: "processes: crashed".to_owned() }));
     }
 
     #[test]

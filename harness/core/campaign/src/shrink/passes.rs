@@ -235,7 +235,8 @@ fn moved_earlier(spec: &TestSpec, index: usize, by: Duration) -> TestSpec {
     spec
 }
 
-/// Simplifies the description of steps: roles instead of node names, fewer nodes, no time limit of their own.
+/// Simplifies the description of steps: roles instead of node names, fewer nodes, no time limit of their own, and
+/// no trigger for their end.
 fn simpler_steps(spec: &TestSpec) -> Vec<TestSpec> {
     let mut candidates = Vec::new();
     for (index, step) in spec.script.iter().enumerate() {
@@ -245,6 +246,11 @@ fn simpler_steps(spec: &TestSpec) -> Vec<TestSpec> {
 
         if step.anyway {
             candidates.push(with_step(spec, index, Step { anyway: false, ..step.clone() }));
+        }
+
+        // A run that ends early with a crash does not show that a shorter test would wait for this trigger in vain.
+        if step.until.as_ref().is_some_and(|until| !matches!(until, Trigger::Next { .. })) {
+            candidates.push(with_step(spec, index, Step { until: None, ..step.clone() }));
         }
 
         if let Trigger::Point(stop @ FailpointStop { node: Some(_), .. }) = &step.when {

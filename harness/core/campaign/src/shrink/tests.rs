@@ -344,6 +344,15 @@ fn shrunk_with_a_required_election(origin: Origin) -> (TestSpec, SearchStats) {
 }
 
 #[test]
+fn a_fault_is_also_tried_without_the_trigger_of_its_end() {
+    let test =
+        "system = 'raft'\nscript = [{ when = { at = '1s' }, fault = 'pause:all', until = { acknowledged = 200 } }]";
+    let candidates: Vec<TestSpec> = passes::ALL.iter().flat_map(|pass| pass(&parsed(test))).collect();
+
+    assert!(candidates.iter().flat_map(|candidate| &candidate.script).any(|step| step.until.is_none()));
+}
+
+#[test]
 fn a_rate_at_which_the_fault_only_comes_in_overtime_is_no_reduction() {
     let at_rate = |rate: f64| {
         let test = "system = 'raft'\ntime = '2s'\nrequire.ok = 1\n\
