@@ -23,8 +23,9 @@ from defects import measured
 
 SYSTEMS = ["etcd", "postgres", "zookeeper"]
 
-# The failure of the README, and rows of five other systems that fail in simulation with the seed 0.
-ROWS = ["etcd-14370", "redis-5177", "leveldb-189", "beanstalkd-536", "tarantool-12081", "nats-7564"]
+# The failure of the README, and rows of five other systems. The release 1325b1d has them, too, and they fail in simulation
+# with the seed 0.
+ROWS = ["etcd-14370", "redis-5177", "pysyncobj-cleared-journal", "nats-4195", "mariadb-26642", "zookeeper-3056"]
 
 
 @dataclass(frozen=True)
@@ -54,7 +55,9 @@ def search(grudge: str, system: str, options: argparse.Namespace, store: Path) -
 
 
 def shrink(grudge: str, row: str, _: argparse.Namespace, store: Path) -> list[Figure]:
-    subprocess.run([grudge, "sim", row, "--seed", "0", "--store", store], capture_output=True, check=False)
+    first = subprocess.run([grudge, "sim", row, "--seed", "0", "--store", store], capture_output=True, check=False)
+    if first.returncode != 1:
+        sys.exit(f"`{grudge} sim {row} --seed 0` has not failed, but ended with {first.returncode}")
 
     run = next(store.glob("*/latest"))
     command = [grudge, "shrink", str(run), "--jobs", "1", "--budget", "2h", "--output", str(store / "small.toml")]
