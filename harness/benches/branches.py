@@ -23,9 +23,9 @@ from defects import measured
 
 SYSTEMS = ["etcd", "postgres", "zookeeper"]
 
-# The failure of the README, and rows of five other systems. The release 1325b1d has them, too, and they fail in simulation
+# The failure of the README, and five further rows. The release 1325b1d has them, too, and they fail in simulation
 # with the seed 0.
-ROWS = ["etcd-14370", "redis-5177", "pysyncobj-cleared-journal", "nats-4195", "mariadb-26642", "zookeeper-3056"]
+ROWS = ["etcd-14370", "redis-5177", "pysyncobj-cleared-journal", "nats-4195", "mariadb-26642", "redis-11004"]
 
 
 @dataclass(frozen=True)
