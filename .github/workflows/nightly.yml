@@ -137,6 +137,9 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           name: grudge
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # The image has conda and pip. Its keyring of Debian is too old for the newest suites.
       - name: Prepare the machine
         run: |

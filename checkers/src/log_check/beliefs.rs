@@ -121,7 +121,7 @@ impl Beliefs<'_> {
             };
 
             let granted = belief_from(acquisition, &mut failures);
-            let mut latest = Some(granted).filter(|_| log.op(acquisition).outcome == Kind::Ok);
+            let mut latest = (log.op(acquisition).outcome == Kind::Ok).then_some(granted);
 
             // A success shows the belief after an acquisition without an answer, and renews it after a failure.
             let mut later_failures = failures;

@@ -239,7 +239,7 @@ impl Log {
 
     /// Returns the verdict by the definition; `unknown` if the order has a cycle.
     fn brute_force(&self, before: &[Vec<bool>]) -> &'static str {
-        let initial = Object { value: Some(NOTHING).filter(|_| !self.has_unknown_initial), ..Object::default() };
+        let initial = Object { value: (!self.has_unknown_initial).then_some(NOTHING), ..Object::default() };
         let left: Vec<usize> = (0..self.ops.len()).filter(|op| self.ops[*op].outcome != "fail").collect();
         match (0..before.len()).any(|op| before[op][op]) {
             true => "unknown",

@@ -80,7 +80,7 @@ fn main() -> anyhow::Result<ExitCode> {
 fn print_table(scenario: &str, systems: &[&str], columns: &[scenarios::Figures]) {
     let Some(first) = columns.first() else { return };
     let mut table = comfy_table::Table::new();
-    table.load_preset(comfy_table::presets::ASCII_MARKDOWN).set_header([&[scenario], systems, &["ratio"]].concat());
+    table.load_style(comfy_table::presets::ASCII_MARKDOWN).set_header([&[scenario], systems, &["ratio"]].concat());
 
     for (row, (title, ours)) in first.iter().enumerate() {
         let ratio = columns.get(1).map(|theirs| ours / theirs[row].1).filter(|ratio| ratio.is_finite());

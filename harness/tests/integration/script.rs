@@ -57,13 +57,14 @@ fn judged<'a>(results: &'a Value, checker: &str) -> &'a Value {
     judgements.iter().find(|judged| judged["checker"] == checker).unwrap_or_else(|| panic!("no judgement by {checker}"))
 }
 
-/// Kills the leader, pauses its successor at the failpoint where it is established, and partitions a node after the
-/// next change of leader. The last trigger is never reached.
+/// Kills a majority, pauses the next leader at the failpoint where it is established, and partitions a node after the
+/// next change of leader. The last trigger is never reached. Without a quorum, no leader can pass the failpoint before it
+/// is armed.
 const TRIGGERS: &str = r#"
 [[script]]
 when = { acknowledged = 50 }
-fault = { kill = "leader" }
-hold = "1s"
+fault = { kill = "majority" }
+hold = "2s"
 
 [[script]]
 when = { point = "zab-established" }

@@ -177,7 +177,7 @@ fn zab_run() -> Recording<znode::ZkReplica> {
 fn encoded<M: Serialize>(messages: &[(u8, M)]) -> Vec<u8> {
     let mut all = Vec::new();
     for (tag, message) in messages {
-        add_part(&mut all, *tag, &postcard::to_stdvec(message).expect("it travels so"));
+        add_part(&mut all, *tag, &postcard::to_vec(message).expect("it travels so"));
     }
     all
 }

@@ -1,7 +1,7 @@
 // The web front of the small applications in JavaScript.
 //
 // `/NAME/NUMBER` calls the handler of that name with the number, and answers with its result as JSON, or with 503.
-const http = require("http");
+const http = require("node:http");
 
 const PORT = 8000;
 

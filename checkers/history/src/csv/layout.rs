@@ -11,7 +11,7 @@ use crate::reading::FieldNames;
 use crate::window::SourceWindow;
 
 /// The possible separators; the most common first.
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 
 /// Number of bytes that are searched for the row with the names.
 const MAX_SEARCHED: usize = 64 << 10;

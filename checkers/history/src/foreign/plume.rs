@@ -38,7 +38,7 @@ impl PlumeLine {
         let (name, mut rest) = line.split_at_checked(2)?;
         let mut field = |last: u8| {
             let length = rest.bytes().position(|byte| byte == b',' || byte == b')')?;
-            let field = Some(rest[..length].trim_ascii()).filter(|_| rest.as_bytes()[length] == last);
+            let field = (rest.as_bytes()[length] == last).then_some(rest[..length].trim_ascii());
             rest = &rest[length + 1..];
             field
         };

@@ -29,7 +29,7 @@ impl Unlogged {
         status: Status,
         details: &mut Vec<u8>,
     ) -> Option<(&'n str, Status)> {
-        let action = Some(name).filter(|_| mapped.reading.mapping.empty_is_unlogged).and_then(Action::of)?;
+        let action = mapped.reading.mapping.empty_is_unlogged.then_some(name).and_then(Action::of)?;
         let is_empty = |field| mapped.text(field).is_empty();
 
         match status {

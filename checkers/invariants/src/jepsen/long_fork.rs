@@ -33,7 +33,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
         let steps = steps(operation, &event.value)?;
         match steps.as_slice() {
             [("w", key, value)] => {
-                let value = Some(*value).filter(|_| operation.outcome() != Outcome::Fail);
+                let value = (operation.outcome() != Outcome::Fail).then_some(*value);
                 if written.insert(key.to_string(), value).is_some() {
                     let events = operation.events();
                     return Err(format!("{events}: key {key} is written a second time; here each key has one write"));

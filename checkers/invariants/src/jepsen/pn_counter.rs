@@ -80,12 +80,17 @@ impl Sums {
 
         // Small amounts come first, since they fill the gaps between the sums soonest.
         indeterminate.sort_unstable();
-        let mut ranges = vec![0..=0];
+        let mut ranges = vec![RangeInclusive::new(0, 0)];
         let mut work = 0;
         for amount in &indeterminate {
             work += ranges.len();
             if ranges.len() > MAX_RANGES || work > MAX_WORK + indeterminate.len() {
-                return Sums { least, step, ranges: vec![0..=indeterminate.iter().sum()], are_exact: false };
+                return Sums {
+                    least,
+                    step,
+                    ranges: vec![RangeInclusive::new(0, indeterminate.iter().sum())],
+                    are_exact: false,
+                };
             }
             ranges = with_and_without(ranges, *amount);
         }

@@ -162,7 +162,7 @@ impl SpecArgs {
             base,
             is_fixed,
             is_of_front_ends: false,
-            file: Some(file.into()).filter(|_| is_fixed && self.another.is_none()),
+            file: (is_fixed && self.another.is_none()).then_some(file.into()),
             workload: self.workload.clone(),
             faults: self.fault_set(),
             overrides: self.options.clone(),

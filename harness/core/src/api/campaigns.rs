@@ -106,7 +106,7 @@ fn read_sweep(call: &Call, wanted: u64) -> Result<Campaign, Error> {
     }
 
     let doubt = format!("it was interrupted after {} of {wanted} seeds", sweep.seeds);
-    Ok(Campaign::of(sweep.seeds, failures, Some(doubt).filter(|_| sweep.seeds < wanted)))
+    Ok(Campaign::of(sweep.seeds, failures, (sweep.seeds < wanted).then_some(doubt)))
 }
 
 /// The few keys of `explore.json` that are needed here. Readers for all of its types would slow down the build.

@@ -77,7 +77,6 @@ impl Harness {
 
     /// Runs the command line of the process. It must be called before any thread is started, and with the same additions
     /// at each start, since the program starts itself for containers, replicas and the runs of a search.
-    #[must_use]
     pub fn main(self) -> ExitCode {
         let path = env::args_os().next().unwrap_or_default();
         self.run(quoted(&path.to_string_lossy())).into()

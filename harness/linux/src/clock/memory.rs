@@ -45,7 +45,8 @@ impl ProcessMemory {
             }
         }
 
-        bytes[..read].chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().expect("eight bytes"))).collect()
+        let (words, _) = bytes[..read].as_chunks();
+        words.iter().copied().map(u64::from_le_bytes).collect()
     }
 
     fn failed(&self, what: &str, error: &io::Error) -> String {

@@ -161,9 +161,8 @@ impl ParamBlock {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> ParamBlock {
-        let words = bytes[..SIZE].chunks_exact(8);
-        let words: Vec<i64> =
-            words.map(|word| i64::from_le_bytes(word.try_into().expect("chunks have eight bytes"))).collect();
+        let (words, _) = bytes[..SIZE].as_chunks();
+        let words: Vec<i64> = words.iter().copied().map(i64::from_le_bytes).collect();
         let (starts, paths) = words.split_at(CLOCKS);
         let (wall, monotonic) = paths.split_at(5);
 

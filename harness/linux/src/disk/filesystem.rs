@@ -9,10 +9,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use fuser::{
-    BsdFileFlags, Errno as Refusal, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, KernelConfig, LockOwner, Notifier, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow,
-    WriteFlags,
+    Errno as Refusal, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, KernelConfig, LockOwner, Mode, Notifier, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, SecurityContext,
+    SetAttr, TimeOrNow, WriteFlags, XattrFlags,
 };
 use nix::errno::Errno;
 use nix::sys::stat::{FileStat, SFlag, UtimensatFlags, utimensat};
@@ -203,8 +203,19 @@ macro_rules! or_refuse {
     };
 }
 
-fn owner(request: &Request) -> Owner {
-    Owner { uid: request.uid(), gid: request.gid() }
+impl From<fuser::Owner> for Owner {
+    fn from(owner: fuser::Owner) -> Owner {
+        Owner { uid: owner.uid, gid: owner.gid }
+    }
+}
+
+fn is_by_root(request: &Request) -> bool {
+    request.uid() == Some(0)
+}
+
+/// Returns the permission bits of a new file.
+fn permissions(mode: Mode, umask: Mode) -> u32 {
+    (mode - umask).bits().into()
 }
 
 /// Responds with an extended attribute, or its length if `room` is 0.
@@ -231,6 +242,19 @@ fn kind(mode: u32) -> FileType {
         SFlag::S_IFCHR => FileType::CharDevice,
         SFlag::S_IFBLK => FileType::BlockDevice,
         _ => FileType::RegularFile,
+    }
+}
+
+/// Returns the bits of a mode that say which kind of file it is.
+fn kind_bits(kind: FileType) -> SFlag {
+    match kind {
+        FileType::Directory => SFlag::S_IFDIR,
+        FileType::Symlink => SFlag::S_IFLNK,
+        FileType::NamedPipe => SFlag::S_IFIFO,
+        FileType::Socket => SFlag::S_IFSOCK,
+        FileType::CharDevice => SFlag::S_IFCHR,
+        FileType::BlockDevice => SFlag::S_IFBLK,
+        FileType::RegularFile => SFlag::S_IFREG,
     }
 }
 
@@ -307,22 +331,15 @@ impl Filesystem for FaultyFilesystem {
         &self,
         request: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, atime, mtime, .. } = changes;
+
         if let Some(size) = size {
-            let resize = || self.disk.state().resize(ino.0, size, request.uid());
+            let resize = || self.disk.state().resize(ino.0, size, is_by_root(request));
             or_refuse!(reply, self.disk.on_inode(FileCall::Truncate, ino.0, resize));
         }
 
@@ -330,9 +347,9 @@ impl Filesystem for FaultyFilesystem {
         let path = or_refuse!(reply, state.path(ino.0));
         if let Some(mode) = mode {
             // An overlay closes its work folder to everybody, and an ordinary user could not remove the run any more.
-            let is_work_folder = mode == SFlag::S_IFDIR.bits() && state.is_of_overlay(ino.0);
-            let mode = if is_work_folder { 0o700 } else { mode };
-            let set = fs::set_permissions(&path, fs::Permissions::from_mode(mode & 0o7777));
+            let is_work_folder = mode.is_empty() && state.is_of_overlay(ino.0) && path.is_dir();
+            let mode = if is_work_folder { Mode::S_IRWXU } else { mode };
+            let set = fs::set_permissions(&path, fs::Permissions::from_mode(mode.bits().into()));
             or_refuse!(reply, set.map_err(|error| errno(&error)));
         }
 
@@ -360,19 +377,33 @@ impl Filesystem for FaultyFilesystem {
 
     fn mknod(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         rdev: u32,
+        owner: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        entry(self.disk.state().mknod(parent.0, name, mode & !umask, u64::from(rdev), owner(request)), reply);
+        let mode = kind_bits(kind).bits() | permissions(mode, umask);
+        entry(self.disk.state().mknod(parent.0, name, mode, u64::from(rdev), owner.into()), reply);
     }
 
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        let make = |state: &mut DiskState| state.mkdir(parent.0, name, mode & !umask, owner(request));
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        owner: fuser::Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let make = |state: &mut DiskState| state.mkdir(parent.0, name, permissions(mode, umask), owner.into());
         entry(self.disk.on_names(FileCall::Create, &[(parent.0, name)], make), reply);
     }
 
@@ -384,8 +415,17 @@ impl Filesystem for FaultyFilesystem {
         finish(self.disk.on_names(FileCall::Unlink, &[(parent.0, name)], |state| state.rmdir(parent.0, name)), reply);
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
-        entry(self.disk.state().symlink(parent.0, name, target, owner(request)), reply);
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: fuser::Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        entry(self.disk.state().symlink(parent.0, name, target, owner.into()), reply);
     }
 
     fn rename(
@@ -396,6 +436,7 @@ impl Filesystem for FaultyFilesystem {
         newparent: INodeNo,
         newname: &OsStr,
         flags: RenameFlags,
+        _: Option<fuser::Owner>,
         reply: ReplyEmpty,
     ) {
         let from = (parent.0, name);
@@ -407,7 +448,7 @@ impl Filesystem for FaultyFilesystem {
         entry(self.disk.state().link(ino.0, newparent.0, newname), reply);
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let write = flags.0 & nix::libc::O_ACCMODE != nix::libc::O_RDONLY;
         let handle = self.disk.state().open_file(ino.0, write);
         let handle = or_refuse!(reply, handle);
@@ -416,15 +457,18 @@ impl Filesystem for FaultyFilesystem {
 
     fn create(
         &self,
-        request: &Request,
+        _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        owner: fuser::Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let make = |state: &mut DiskState| state.create(parent.0, name, mode & !umask, owner(request));
+        let make = |state: &mut DiskState| state.create(parent.0, name, permissions(mode, umask), owner.into());
         let made = self.disk.on_names(FileCall::Create, &[(parent.0, name)], make);
         let (stat, handle) = or_refuse!(reply, made);
         let attributes = attributes(stat.st_ino, &stat);
@@ -544,9 +588,19 @@ impl Filesystem for FaultyFilesystem {
         self.sync(OpenFile { file, ino: ino.0, write: false }, only_data, reply);
     }
 
-    fn setxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, value: &[u8], flags: i32, _: u32, reply: ReplyEmpty) {
+    fn setxattr(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: XattrFlags,
+        _: u32,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
         let path = self.disk.state().path(ino.0);
-        finish(path.and_then(|path| attributes::set(&path, name, value, flags)), reply);
+        finish(path.and_then(|path| attributes::set(&path, name, value, flags.bits())), reply);
     }
 
     fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
@@ -556,7 +610,7 @@ impl Filesystem for FaultyFilesystem {
 
     fn listxattr(&self, request: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
         let path = self.disk.state().path(ino.0);
-        attribute(path.and_then(|path| attributes::list(&path, request.uid() == 0)), size, reply);
+        attribute(path.and_then(|path| attributes::list(&path, is_by_root(request))), size, reply);
     }
 
     fn removexattr(&self, _: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -592,9 +646,9 @@ impl Filesystem for FaultyFilesystem {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        finish(self.disk.state().allocate(fh.0, mode, offset, length), reply);
+        finish(self.disk.state().allocate(fh.0, mode.bits(), offset, length), reply);
     }
 }

@@ -473,7 +473,7 @@ impl DiskState {
         dirty.before_resize(length).map_err(|error| errno(&error))
     }
 
-    pub(super) fn resize(&mut self, ino: u64, length: u64, uid: u32) -> SysResult<()> {
+    pub(super) fn resize(&mut self, ino: u64, length: u64, is_by_root: bool) -> SysResult<()> {
         let path = self.path(ino)?;
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(|error| errno(&error))?;
         let open = OpenFile { file: Arc::new(file), ino, write: true };
@@ -481,7 +481,7 @@ impl DiskState {
         open.file.set_len(length).map_err(|error| errno(&error))?;
 
         // As on any file system, a truncation by another user than root clears the set-ID bits.
-        if uid == 0 { Ok(()) } else { clear_setid_bits(&open.file) }
+        if is_by_root { Ok(()) } else { clear_setid_bits(&open.file) }
     }
 
     pub(super) fn allocate(&mut self, handle: u64, mode: i32, offset: u64, length: u64) -> SysResult<()> {

@@ -477,7 +477,7 @@ fn old_names_become_durable_before_old_data() {
     let path = place.path().join("data/file");
     assert!(path.exists());
     let ino = walk(&mut state, "file");
-    state.resize(ino, 0, 0).expect("it can be cut");
+    state.resize(ino, 0, true).expect("it can be cut");
     state.write(handle, 0, b"more").expect("a few bytes");
     state.write_back(Instant::now() + WRITE_BACK_AFTER + Duration::from_secs(1)).expect("it can be done");
     assert_eq!(state.lose(2).expect("it can be done"), super::Loss::default());

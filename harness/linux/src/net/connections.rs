@@ -16,7 +16,7 @@ use netlink_packet_core::{
 use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, StateFlags};
 use netlink_packet_sock_diag::{AF_INET, AF_INET6, IPPROTO_TCP, SockDiagDestroy, SockDiagMessage};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_SOCK_DIAG;
+use nix::libc;
 
 use super::address::index;
 use super::netlink;
@@ -136,7 +136,7 @@ fn connection_names(ends: &[ConnectionEnd]) -> Vec<String> {
 
 impl SockDiag {
     pub(super) fn open() -> io::Result<SockDiag> {
-        netlink::connect(NETLINK_SOCK_DIAG).map(SockDiag)
+        netlink::connect(libc::NETLINK_SOCK_DIAG).map(SockDiag)
     }
 
     /// Returns the ends of all connections between nodes.
@@ -168,7 +168,7 @@ impl SockDiag {
     fn destroy(&self, family: u8, id: &SocketId) -> io::Result<()> {
         let request = SockDiagMessage::InetRequest(inet_request(family, StateFlags::all(), id.clone()));
         match self.ask(SockDiagDestroy::new(request), NLM_F_ACK, |_: SockDiagDestroy| {}) {
-            Err(error) if error.raw_os_error() == Some(nix::libc::ENOENT) => Ok(()),
+            Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(()),
             other => other,
         }
     }

@@ -11,7 +11,6 @@ use std::sync::Mutex;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_ROUTE;
 use nix::libc;
 
 use super::netlink::{self, attribute, nested, text};
@@ -40,7 +39,7 @@ pub(super) struct FarEnd<'a> {
 impl Interfaces {
     /// Opens those of the namespace of the calling thread.
     pub(super) fn open() -> io::Result<Interfaces> {
-        Ok(Interfaces(Mutex::new(netlink::connect(NETLINK_ROUTE)?)))
+        Ok(Interfaces(Mutex::new(netlink::connect(libc::NETLINK_ROUTE)?)))
     }
 
     pub(super) fn index_of(&self, name: &str) -> io::Result<u32> {

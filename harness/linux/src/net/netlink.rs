@@ -6,8 +6,8 @@ use netlink_packet_core::{ErrorBuffer, NLA_F_NESTED, NLMSG_ERROR, NetlinkBuffer}
 use netlink_sys::{Socket, SocketAddr};
 
 /// Opens a socket to the kernel. It stays in the namespace of the calling thread.
-pub(super) fn connect(protocol: isize) -> io::Result<Socket> {
-    let mut socket = Socket::new(protocol)?;
+pub(super) fn connect(protocol: i32) -> io::Result<Socket> {
+    let socket = Socket::new(protocol)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     Ok(socket)

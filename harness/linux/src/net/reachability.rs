@@ -217,8 +217,9 @@ impl ProbeSocket {
     /// Sends one datagram. One that the kernel refuses to send counts as lost.
     pub async fn send(&self, round: u64, (from, to): (usize, usize), address: SocketAddr) {
         let mut datagram = [0; DATAGRAM];
-        for (place, number) in datagram.chunks_exact_mut(8).zip([round, from as u64, to as u64]) {
-            place.copy_from_slice(&number.to_be_bytes());
+        let (places, _) = datagram.as_chunks_mut();
+        for (place, number) in places.iter_mut().zip([round, from as u64, to as u64]) {
+            *place = number.to_be_bytes();
         }
         drop(timeout(REPEAT, self.0.send_to(&datagram, address)).await);
     }
@@ -228,8 +229,8 @@ impl ProbeSocket {
         let mut datagram = [0; DATAGRAM];
         loop {
             let Ok((DATAGRAM, _)) = self.0.recv_from(&mut datagram).await else { continue };
-            let mut numbers =
-                datagram.chunks_exact(8).map(|bytes| u64::from_be_bytes(bytes.try_into().expect("eight bytes")));
+            let (words, _) = datagram.as_chunks();
+            let mut numbers = words.iter().copied().map(u64::from_be_bytes);
             let Some(its_round) = numbers.next() else { continue };
             let Some(from) = numbers.next() else { continue };
             let Some(to) = numbers.next() else { continue };

@@ -189,7 +189,7 @@ fn faults(spans: &[FaultSpan]) -> Table {
 /// Creates a table without lines, whose long cells are broken to fit the terminal.
 pub fn table() -> Table {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
 
     if let Some(columns) = width::columns() {
         let room = u16::try_from(columns - INDENTATION.len()).unwrap_or(u16::MAX);

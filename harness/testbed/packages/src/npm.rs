@@ -15,7 +15,7 @@ use super::{Installation, Pin, cache};
 pub(super) const MODULES: &str = "node_modules";
 pub(super) const PROGRAMS: &str = "node_modules/.bin";
 
-const ADVICE: &str = "install Node.js with npm: sudo apt-get install npm";
+const ADVICE: &str = "install Node.js 26, which includes npm: https://nodejs.org/en/download";
 
 pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installation<'_>) -> Result<()> {
     let downloads = installation.downloads()?;

@@ -100,6 +100,7 @@ pub struct TestSpec {
         skip_serializing_if = "Option::is_none",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub burst: Option<SignedDuration>,
     /// The length of the quiet phase after each burst.
     #[serde(
@@ -107,6 +108,7 @@ pub struct TestSpec {
         skip_serializing_if = "Option::is_none",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub lull: Option<SignedDuration>,
     /// The time of a fault after which only one operation a second begins, until a fault begins or ends.
     #[serde(
@@ -114,6 +116,7 @@ pub struct TestSpec {
         skip_serializing_if = "Option::is_none",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub fade: Option<SignedDuration>,
     /// The random faults, as in `--faults`: `["kill:leader", "pause"]` or `["usual"]`.
     ///
@@ -157,18 +160,22 @@ pub struct TestSpec {
     pub start_seed: Option<u64>,
     /// Duration of the main phase.
     #[serde(default = "defaults::time", serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub time: SignedDuration,
     /// Timeout of an operation, which is then recorded as `info`.
     #[serde(default = "defaults::timeout", serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub timeout: SignedDuration,
     /// Time to live of sessions and leases.
     #[serde(default = "defaults::ttl", serialize_with = "jiff::fmt::serde::duration::friendly::compact::required")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub ttl: SignedDuration,
     /// The time without progress, after the final heal, after which the system has not recovered.
     #[serde(
         default = "defaults::recovery",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::required"
     )]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub recovery: SignedDuration,
     /// The longest time for which a script goes on after `time`, on real processes; a minute if absent.
     #[serde(
@@ -176,6 +183,7 @@ pub struct TestSpec {
         skip_serializing_if = "Option::is_none",
         serialize_with = "jiff::fmt::serde::duration::friendly::compact::optional"
     )]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub overtime: Option<SignedDuration>,
     /// Ends the run at the first violation that is seen while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -229,18 +237,23 @@ pub struct Overrides {
     pub rate: Option<Rate>,
     /// How long to run operations and inject faults, as in 30s or 5m30s [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 5)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub time: Option<SignedDuration>,
     /// Timeout of an operation, which is then recorded as `info` (indeterminate) [default: 2s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 9)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub timeout: Option<SignedDuration>,
     /// Time to live of the clients' sessions and leases [default: 4s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 10)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub ttl: Option<SignedDuration>,
     /// After the last fault, the time without progress after which the system has not recovered [default: 30s]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub recovery: Option<SignedDuration>,
     /// How long a script may go on after --time to finish its steps (not for state machines) [default: 1m]
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::FAULTS)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub overtime: Option<SignedDuration>,
     /// How long a random fault lasts, as in 10s or 10s..20s; make it longer than the system's election timeout
     /// [default: 2s..5s]
@@ -293,14 +306,17 @@ pub struct Overrides {
 
     /// Run operations in bursts of this length, each followed by --lull
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 13)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub burst: Option<SignedDuration>,
 
     /// The length of the quiet phase after each burst
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 14)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub lull: Option<SignedDuration>,
 
     /// Once a fault has lasted so long, run only one operation a second until a fault begins or ends
     #[arg(long, value_name = "T", value_parser = parse_duration, help_heading = heading::LOAD, display_order = 15)]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub fade: Option<SignedDuration>,
 
     /// End the run at the first violation that is seen while it runs

@@ -13,12 +13,12 @@ pub fn encode(value: &impl Serialize) -> Bytes {
 }
 
 pub(crate) fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
-    postcard::to_io(value, bytes).expect(ENCODABLE);
+    postcard::to_extend(value, bytes).expect(ENCODABLE);
 }
 
 /// Returns the length in bytes that the encoding of a value would have.
 pub fn size(value: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(value).expect(ENCODABLE)
+    postcard::serialized_size(value).expect(ENCODABLE)
 }
 
 /// Combines a checksum and the length, which is enough to detect entries and states that differ and should not.

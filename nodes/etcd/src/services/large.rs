@@ -104,13 +104,13 @@ pub(super) fn response_with(frames: impl Stream<Item = Frame<Bytes>> + Send + 's
 /// Takes the first chunks of a message at once, and the rest on another thread, which also frees the message.
 pub(super) fn paced(mut chunks: Chunks) -> impl Stream<Item = Bytes> {
     let first = Vec::from_iter(chunks.by_ref().take(FIRST_CHUNKS));
-    let rest = Unsent(Some(chunks).filter(|_| first.len() == FIRST_CHUNKS));
+    let rest = Unsent((first.len() == FIRST_CHUNKS).then_some(chunks));
 
     let batches = stream::unfold(rest, async |mut rest: Unsent| {
         let mut chunks = rest.0.take()?;
         let next_batch = move || {
             let batch = Vec::from_iter(chunks.by_ref().take(CHUNKS_PER_BATCH));
-            let rest = Unsent(Some(chunks).filter(|_| batch.len() == CHUNKS_PER_BATCH));
+            let rest = Unsent((batch.len() == CHUNKS_PER_BATCH).then_some(chunks));
             (stream::iter(batch), rest)
         };
         tokio::task::spawn_blocking(next_batch).await.ok()

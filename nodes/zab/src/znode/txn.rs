@@ -4,12 +4,14 @@
 //! the same results, errors included; so a write that fails has a zxid, too, as in ZooKeeper.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use grudge_nodes_core::replica::NodeId;
 use grudge_nodes_core::replica::encoding::{digest, encode};
 use grudge_nodes_core::storage::snapshot::{SnapshotState, encode_head};
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::{Deserialize, Serialize};
 
 use super::access::Caller;
@@ -52,7 +54,7 @@ impl SessionTxn {
     }
 
     /// Decodes a payload of the broadcast, with or without a caller.
-    pub fn decode(payload: &[u8]) -> Result<SessionTxn, postcard::Error> {
+    pub fn decode(payload: &[u8]) -> Result<SessionTxn, DeserializerError<UnexpectedEnd, Infallible>> {
         let (txn, rest) = postcard::take_from_bytes(payload)?;
         let caller = if rest.is_empty() { None } else { Some(postcard::from_bytes(rest)?) };
         Ok(SessionTxn { caller, ..txn })

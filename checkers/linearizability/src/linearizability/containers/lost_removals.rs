@@ -171,7 +171,7 @@ impl EarliestEnds {
         let mut at = self.place(span.start);
         while let Some(end) = self.ends.get_mut(at) {
             *end = span.end.min(*end);
-            at += at & at.wrapping_neg();
+            at += at.isolate_lowest_one();
         }
     }
 
@@ -180,7 +180,7 @@ impl EarliestEnds {
         let mut earliest = u32::MAX;
         while at > 0 {
             earliest = earliest.min(self.ends[at]);
-            at -= at & at.wrapping_neg();
+            at -= at.isolate_lowest_one();
         }
 
         (earliest != u32::MAX).then_some(earliest)

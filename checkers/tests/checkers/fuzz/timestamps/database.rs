@@ -180,7 +180,7 @@ impl Database<'_> {
         let is_reader = micros.iter().all(|micro| micro.write.is_none());
 
         // A transaction that wrote nothing has no commit timestamp, but perhaps a snapshot.
-        let commit = Some(commit).filter(|_| !forgets && (!is_reader || snapshot.is_none()));
+        let commit = (!forgets && (!is_reader || snapshot.is_none())).then_some(commit);
         self.event(process, Kind::Ok, &micros, (commit, snapshot));
         true
     }

@@ -12,7 +12,7 @@ use super::report::{BugRow, ControlRow, HuntReport, RealOutcome};
 #[must_use]
 pub fn text(report: &HuntReport) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
+    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
 
     let mut head = vec!["bug", "found", "workload", "faults", "failed check", "runs", "time"];
     if report.bugs.iter().any(|row| row.real.is_some()) {

@@ -56,6 +56,7 @@ pub(crate) struct SuiteFile {
     /// The time for the whole suite (default: no limit). A test that would not end in time is reported as not run.
     ///
     /// Shorter tests still run in its place.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     budget: Option<SignedDuration>,
     /// The seeds of each test: how many to draw from `--seed` (default 1), a list, or a range without its end
     /// (`"0..10"`).

@@ -140,7 +140,7 @@ fn check_all(
         let begun = Instant::now();
         let checked = match files {
             [folder] if store::is_run(folder) && args.is_plain() => own_checks::check(folder, args),
-            _ => Task::new(files, args, readings, Some(&status).filter(|_| total == 1)).and_then(|task| task.check()),
+            _ => Task::new(files, args, readings, (total == 1).then_some(&status)).and_then(|task| task.check()),
         };
 
         status.set_step(format!("{} of {total} histories checked", done.fetch_add(1, Ordering::Relaxed) + 1));

@@ -7,7 +7,6 @@ use std::io;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST};
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_NETFILTER;
 use nix::libc::{self, c_int};
 
 use crate::net::netlink::{self, attribute, nested, text};
@@ -29,7 +28,7 @@ pub(super) enum Port {
 /// Opens a socket for the transactions in the namespace of the calling thread. It is meant to be kept: closing it waits
 /// until the kernel has freed the replaced rules, which takes longer than a transaction.
 pub(super) fn connect() -> io::Result<Socket> {
-    netlink::connect(NETLINK_NETFILTER)
+    netlink::connect(libc::NETLINK_NETFILTER)
 }
 
 /// Messages to the kernel that take effect together.
@@ -142,7 +141,7 @@ impl Transaction {
     /// Commits the transaction.
     pub(super) fn commit(mut self, socket: &Socket) -> io::Result<()> {
         // A transaction that has failed may have left answers.
-        while socket.recv(&mut &mut [0; 1][..], libc::MSG_DONTWAIT).is_ok() {}
+        while socket.recv(&mut [0; 1][..], libc::MSG_DONTWAIT).is_ok() {}
 
         self.batch_message(libc::NFNL_MSG_BATCH_END);
         socket.send(&self.bytes, 0)?;

@@ -13,7 +13,8 @@ fn datagram(number: u32) -> Frame {
     packet[0] = 0x45;
     packet[9] = 17;
     // Repeated throughout, so that a flipped bit does not turn one datagram into another.
-    packet[28..].chunks_exact_mut(4).for_each(|place| place.copy_from_slice(&number.to_be_bytes()));
+    let (places, _) = packet[28..].as_chunks_mut();
+    places.fill(number.to_be_bytes());
     Frame::of_packet(&packet)
 }
 

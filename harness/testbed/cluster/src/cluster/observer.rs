@@ -112,7 +112,6 @@ impl NodeObserver {
     }
 
     /// Waits from now on until a node meets the condition, and returns its name.
-    #[must_use]
     pub fn wait_for_condition(&self, condition: &NodeCondition) -> BoxFuture<'static, String> {
         if let Some(router) = &self.router
             && matches!(condition.what, Observation::Sent(_) | Observation::Received(_))

@@ -299,7 +299,8 @@ impl Reading<'_> {
 
 /// Removes the real CPU times from the records of a signalfd.
 fn hide_times_of_children(records: &mut [u8]) {
-    for record in records.chunks_exact_mut(size_of::<libc::signalfd_siginfo>()) {
+    let (records, _) = records.as_chunks_mut::<{ size_of::<libc::signalfd_siginfo>() }>();
+    for record in records {
         record[offset_of!(libc::signalfd_siginfo, ssi_utime)..offset_of!(libc::signalfd_siginfo, ssi_addr)].fill(0);
     }
 }

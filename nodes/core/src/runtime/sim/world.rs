@@ -340,7 +340,7 @@ fn live<R: Replica>(nodes: &[SimNode<R>]) -> Vec<(NodeId, &R)> {
 
 /// Encodes and decodes a value, as a real network does.
 fn encode_and_decode<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
-    let bytes = postcard::to_stdvec(value).expect("messages have a form in bytes");
+    let bytes = postcard::to_vec(value).expect("messages have a form in bytes");
     postcard::from_bytes(&bytes).expect("messages are read back from their own bytes")
 }
 

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 
 use simple_dns::rdata::{CNAME, OPT, RData, SOA, SRV, TXT};
 use simple_dns::{
-    CLASS, CharacterString, Name, OPCODE, Packet, PacketFlag, QCLASS, QTYPE, RCODE, ResourceRecord, SimpleDnsError,
-    TYPE, header_buffer,
+    CLASS, CharacterString, Name, OPCODE, Packet, PacketFlag, QCLASS, QTYPE, RCODE, ResourceRecord, TYPE, header_buffer,
 };
 
 use super::{DnsAnswer, DnsQuestion, DnsRecord, DnsStatus, RecordData, RecordType};
@@ -16,7 +15,6 @@ const MIN_DATAGRAM_BYTES: u16 = 512;
 pub(super) const MAX_DATAGRAM_BYTES: u16 = 4096;
 /// No record is shorter: a pointer to its name, and ten bytes of type, class, time and length.
 const MIN_RECORD_BYTES: usize = 12;
-const HEADER_BYTES: usize = 12;
 const MAX_LABEL_BYTES: usize = 63;
 const MAX_NAME_BYTES: usize = 253;
 const MAX_STRING_BYTES: usize = 255;
@@ -52,14 +50,13 @@ pub(super) fn receive(bytes: &[u8], transport: Transport) -> Received {
     }
 
     let mut blank = Packet::new_reply(id);
-    let mut copy = Vec::new();
-    let Some(packet) = parse_query(bytes, &mut copy) else { return invalid(blank, RCODE::FormatError) };
+    let Ok(packet) = Packet::parse(bytes) else { return invalid(blank, RCODE::FormatError) };
     let [question] = &packet.questions[..] else { return invalid(blank, RCODE::FormatError) };
 
     blank.questions.push(question.clone().into_owned());
     *blank.opcode_mut() = packet.opcode();
     *blank.opt_mut() =
-        packet.opt().map(|_| OPT { opt_codes: Vec::new(), udp_packet_size: MAX_DATAGRAM_BYTES, version: 0 });
+        packet.opt().map(|_| OPT { opt_codes: Vec::new(), udp_packet_size: MAX_DATAGRAM_BYTES, version: 0, flags: 0 });
     if packet.has_flags(PacketFlag::RECURSION_DESIRED) {
         blank.set_flags(PacketFlag::RECURSION_DESIRED);
     }
@@ -79,26 +76,6 @@ pub(super) fn receive(bytes: &[u8], transport: Transport) -> Received {
     let labels: Vec<_> = question.qname.as_bytes().map(String::from_utf8_lossy).collect();
     let question = DnsQuestion { name: labels.join(".").to_ascii_lowercase(), kind: record_type(question.qtype) };
     Received::Query(Query { question, blank, limit: limit.into() })
-}
-
-/// Parses a query for any type. The library refuses the types that it does not know, so it gets a changed copy.
-fn parse_query<'a>(bytes: &'a [u8], copy: &'a mut Vec<u8>) -> Option<Packet<'a>> {
-    let code = match Packet::parse(bytes) {
-        Err(SimpleDnsError::InvalidQType(code)) => code,
-        parsed => return parsed.ok(),
-    };
-
-    // The type follows the first name, whose labels begin with their lengths. The last is empty.
-    let mut end = HEADER_BYTES;
-    while let length @ 1.. = *bytes.get(end)? {
-        end += 1 + usize::from(length);
-    }
-
-    copy.extend(bytes);
-    copy.get_mut(end + 1..end + 3)?.copy_from_slice(&u16::from(TYPE::A).to_be_bytes());
-    let mut packet = Packet::parse(copy).ok()?;
-    packet.questions.first_mut()?.qtype = TYPE::Unknown(code).into();
-    Some(packet)
 }
 
 fn invalid(mut reply: Packet<'_>, code: RCODE) -> Received {
@@ -213,10 +190,13 @@ mod tests {
 
     use super::*;
 
+    const HEADER_BYTES: usize = 12;
+
     fn query(offered: Option<u16>) -> Vec<u8> {
         let mut packet = Packet::new_query(7);
         packet.questions.push(Question::new(Name::new_unchecked("Web.test"), TYPE::A.into(), CLASS::IN.into(), false));
-        *packet.opt_mut() = offered.map(|size| OPT { opt_codes: Vec::new(), udp_packet_size: size, version: 0 });
+        *packet.opt_mut() =
+            offered.map(|size| OPT { opt_codes: Vec::new(), udp_packet_size: size, version: 0, flags: 0 });
         packet.build_bytes_vec().unwrap()
     }
 

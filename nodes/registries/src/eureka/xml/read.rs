@@ -27,12 +27,12 @@ impl OpenElement {
             ensure!(members.len() < MAX_ATTRIBUTES, "an element has more than {MAX_ATTRIBUTES} attributes");
 
             let attribute = attribute?;
-            let name = str::from_utf8(attribute.key.as_ref())?;
+            let name = attribute.key.as_ref();
             let value = attribute.normalized_value(XmlVersion::Implicit1_0)?;
             members.insert(format!("@{name}"), value.into());
         }
 
-        let name = str::from_utf8(start.local_name().as_ref())?.to_owned();
+        let name = start.local_name().as_ref().to_owned();
         Ok(OpenElement { name, members, text: String::new() })
     }
 
@@ -64,8 +64,8 @@ fn resolve(reference: &BytesRef<'_>) -> Result<String> {
         return Ok(character.to_string());
     }
 
-    let name = reference.decode()?;
-    resolve_xml_entity(&name).map(str::to_owned).with_context(|| format!("the entity `{name}` is unknown"))
+    let name: &str = reference;
+    resolve_xml_entity(name).map(str::to_owned).with_context(|| format!("the entity `{name}` is unknown"))
 }
 
 /// Parses a document into an object whose only member is the root element.
@@ -88,8 +88,8 @@ pub(in super::super) fn parse(xml: &[u8]) -> Result<Value> {
                 std::mem::replace(&mut current, parent).close(&mut current);
             }
 
-            Event::Text(text) => current.text += &text.xml10_content()?,
-            Event::CData(text) => current.text += &text.xml10_content()?,
+            Event::Text(text) => current.text += &text.xml10_content(),
+            Event::CData(text) => current.text += &text.xml10_content(),
             Event::GeneralRef(reference) => current.text += &resolve(&reference)?,
             Event::DocType(_) => bail!("a document type is not allowed"),
             Event::Empty(_) | Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}

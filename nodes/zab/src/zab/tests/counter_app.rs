@@ -158,7 +158,7 @@ impl CounterApp {
 }
 
 fn encode(value: &impl Serialize) -> Bytes {
-    postcard::to_stdvec(value).expect("plain values can be encoded").into()
+    postcard::to_vec(value).expect("plain values can be encoded").into()
 }
 
 impl Replica for CounterApp {

@@ -187,7 +187,7 @@ impl Atlas {
     fn table_of(&self, text: fn(AtlasCell) -> String) -> String {
         let mut rows = self.cells().into_iter().map(|row| Vec::from_iter(row.into_iter().map(text)));
         let titles = rows.next().unwrap_or_default();
-        Table::new().load_preset(presets::ASCII_MARKDOWN).set_header(titles).add_rows(rows).to_string()
+        Table::new().load_style(presets::ASCII_MARKDOWN).set_header(titles).add_rows(rows).to_string()
     }
 
     /// Renders the page, which shows the file `picture` above the table.

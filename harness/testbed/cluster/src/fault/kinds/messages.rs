@@ -43,6 +43,7 @@ pub struct MessageFault {
     pub count: Option<u64>,
     /// The delay of a late or second message; 1 s if absent.
     #[serde(default = "default_delay", serialize_with = "compact::required")]
+    #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub by: SignedDuration,
     /// The distribution of that delay, of which `by` is the mean; `constant` if absent.
     #[serde(default, skip_serializing_if = "LatencyDistribution::is_constant")]

@@ -95,13 +95,18 @@ impl Clocks {
 #[serde(rename_all = "kebab-case")]
 pub enum ClockChange {
     /// It jumps forwards or backwards.
-    Jump(#[serde(serialize_with = "signed")] SignedDuration),
+    Jump(
+        #[serde(serialize_with = "signed")]
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
+        SignedDuration,
+    ),
     /// It is fast, or slow if negative, by this many parts per million.
     Drift(i64),
     /// It jumps to and fro between real time and a wrong time.
     Strobe {
         /// The difference.
         #[serde(serialize_with = "signed")]
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
         by: SignedDuration,
         /// The time between two jumps.
         #[serde(with = "unsigned_duration::friendly::compact::required")]
