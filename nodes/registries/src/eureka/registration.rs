@@ -90,7 +90,7 @@ fn decode(request: &HttpRequest) -> Result<Value, HttpResponse> {
     }
 
     let mut body = xml::parse(&request.body)
-        .map_err(|error| HttpResponse::bad_request(format!("cannot decode the body: {error}")))?;
+        .map_err(|error| HttpResponse::bad_request(format!("cannot decode the body: {error:#}")))?;
 
     // XML does not tell an empty map from an empty text. Clients that read JSON do.
     for pointer in ["/instance/metadata", "/instance/dataCenterInfo/metadata"] {
