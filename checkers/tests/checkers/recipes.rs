@@ -187,7 +187,7 @@ fn only_a_revision_below_a_compaction_may_be_refused() {
     let events = r#"2 watch {"from":2} {"start":2,"responses":[[[2,0,1]]],"progress":null};"#;
     for (steps, words) in [
         (r#"0 compact 3; 1 watch {"from":2} !compacted"#, "valid"),
-        (r#"0 compact 3; 1 watch {"from":3} !compacted"#, "no client had compacted that far"),
+        (r#"0 compact 3; 1 watch {"from":3} !compacted"#, "unless the system compacts by itself"),
         (r#"1 watch {"from":3} !compacted"#, "valid"),
         (&format!(r#"1 watch {{"from":3}} !compacted; {events}"#), "a later watch from 2 got events"),
     ] {

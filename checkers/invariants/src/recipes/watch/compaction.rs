@@ -1,7 +1,7 @@
 //! A watch may be refused as compacted only below a compaction that may have happened.
 //!
-//! The history has the compactions of its clients. A system that compacts by itself may refuse any old revision, but
-//! never one that it serves later.
+//! The history has the compactions of its clients, but does not show whether the system also compacts by itself. One
+//! that does may refuse any old revision, but never one that it serves later.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,13 @@ use super::guarantee::WatchGuarantee::Resumable;
 use super::stream::StreamCall;
 use crate::recipes::outcome::{argument, succeeded};
 
-/// Checks each `watch` that failed as `compacted`.
+/// Checks each `watch` that failed as `compacted`. Returns the first refusal that only a compaction by the system itself
+/// would explain, in a test whose clients compact.
 pub(super) fn check<'h>(
     history: &History,
     operations: &[Operation<'h>],
     broken: &mut BrokenGuarantees,
-) -> Result<(), String> {
+) -> Result<Option<Operation<'h>>, String> {
     // The position of each call that may have compacted, with the highest revision until then.
     let mut compactions: Vec<(usize, i64)> = Vec::new();
     for compact in operations.iter().filter(|it| it.f() == "compact" && it.outcome() != Outcome::Fail) {
@@ -25,12 +26,13 @@ pub(super) fn check<'h>(
         compactions.push((compact.call, before.max(argument(compact)?)));
     }
 
-    // A test leaves compaction either to its clients or to the system. An action of the nemesis may be one, too.
-    let all_are_known = !compactions.is_empty() && !history.events.iter().any(|event| event.f == "start-action");
+    // An action of the nemesis may be a compaction, too.
+    let is_left_to_clients = !compactions.is_empty() && !history.events.iter().any(|event| event.f == "start-action");
 
     // For each node, the later watch that began at the lowest revision and got events.
     let mut served: BTreeMap<Option<&str>, (i64, Operation<'h>)> = BTreeMap::new();
     let mut refusals = Vec::new();
+    let mut unexplained = None;
     for watch in operations.iter().rev().filter(|operation| operation.f() == "watch") {
         let StreamCall { from } = argument(watch)?;
         let Some(end) = watch.completion else { continue };
@@ -47,16 +49,19 @@ pub(super) fn check<'h>(
         }
 
         let later = served.get(&watch.node()).filter(|(start, later)| *start <= from && watch.ret < Some(later.call));
-        let (shown, cause) = match later {
-            Some((start, later)) => (Some(*later), format!("a later watch from {start} got events")),
-            None if all_are_known => (None, "no client had compacted that far".to_owned()),
-            None => continue,
-        };
-        refusals.push((*watch, shown, format!("was refused revision {from} as compacted, although {cause}")));
+        match later {
+            Some((start, later)) => {
+                let words =
+                    format!("was refused revision {from} as compacted, although a later watch from {start} got events");
+                refusals.push((*watch, *later, words));
+            }
+            None if is_left_to_clients => unexplained = Some(*watch),
+            None => {}
+        }
     }
 
-    for (watch, shown, words) in refusals.into_iter().rev() {
-        broken.add(Resumable, watch, shown, words);
+    for (watch, later, words) in refusals.into_iter().rev() {
+        broken.add(Resumable, watch, Some(later), words);
     }
-    Ok(())
+    Ok(unexplained)
 }

@@ -50,10 +50,11 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
     let is_one_shot = first_answer.is_some_and(|end| end.value.is_array());
 
     let mut broken = BrokenGuarantees::default();
+    let mut unexplained_refusal = None;
     let events = if is_one_shot {
         one_shot::check(&writes, &polls, &mut broken)?
     } else {
-        compaction::check(history, operations, &mut broken)?;
+        unexplained_refusal = compaction::check(history, operations, &mut broken)?;
         stream::check(&writes, &polls, &Calm::of(history, operations), &mut broken)?
     };
 
@@ -63,10 +64,22 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
     };
 
     let result = broken.result(events);
-    match writes.iter().find(is_unplaced).filter(|_| result.violation.is_none()) {
-        Some(write) => Err(format!(
+    if result.violation.is_some() {
+        return Ok(result);
+    }
+
+    if let Some(write) = writes.iter().find(is_unplaced) {
+        return Err(format!(
             "{}: this write has no `version`, so it is unknown whether a watch should have delivered it",
             write.operation.events()
+        ));
+    }
+
+    match unexplained_refusal {
+        Some(watch) => Err(format!(
+            "{}: this watch was refused as compacted, although no client had compacted that far. That is a defect \
+             unless the system compacts by itself; if it does, test it with --no-compaction",
+            watch.events()
         )),
         None => Ok(result),
     }
