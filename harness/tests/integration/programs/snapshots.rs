@@ -29,6 +29,13 @@ fn a_branch_has_the_digest_of_its_plain_run_whatever_the_last_one_has_destroyed(
 }
 
 #[test]
+fn the_doctor_knows_that_snapshots_work() {
+    let Some(checkout) = Checkout::with_server(KEEPER, "") else { return };
+
+    assert_has(&checkout.run("doctor", 0), "snapshots: simulated programs go on from snapshots");
+}
+
+#[test]
 fn the_other_accidents_at_a_rare_call_go_on_from_there() {
     let Some(checkout) = Checkout::with_server(JOURNAL, "") else { return };
     let options = "--faults kill,power,stop --sources drills,crash-points --runs 8 --audit-branches";

@@ -12,8 +12,9 @@ use super::Trunks;
 use crate::programs::{self, lacks_data};
 use crate::sim::{Snapshots, Study};
 
-/// A run that is over at once, of the system that every build with replicas has.
-const TEST: &str = "system = 'zab'\nnodes = 1\nconcurrency = 1\nrate = 100.0\ntime = '10ms'\nseed = 0";
+/// A short run of the system that every build with replicas has. It is long enough for a verdict, since a branch without
+/// one is run again from its beginning.
+const TEST: &str = "system = 'zab'\nnodes = 1\nconcurrency = 1\nrate = 100.0\ntime = '500ms'\nseed = 0";
 
 const REMEDY: &str = "searches start each run from the beginning, which is slower; snapshots need namespaces, and Linux \
                       5.9 or newer with CONFIG_CHECKPOINT_RESTORE";
