@@ -282,7 +282,8 @@ impl SimRun {
             self.run_until_recovery_deadline(generator)?;
         }
 
-        let ended = self.core.violation().is_none().then_some(self.core.end_recovery(generator));
+        let ended = self.core.end_recovery(generator);
+        let ended = self.core.violation().is_none().then_some(ended);
         if ended.as_ref().is_some_and(|ended| ended.unrecovered.is_empty()) {
             self.cluster.lock().world.await_rest(self.time + recovery.max(DEFAULT_RECOVERY));
         }
