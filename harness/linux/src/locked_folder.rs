@@ -1,14 +1,19 @@
 //! Temporary folders that are locked while they are in use. One that a killed process has left is removed by the next.
 
 use std::fs::{self, File, Permissions, TryLockError};
-use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use crate::files::open_folders;
 
 /// The file in such a folder that is locked while its owner lives.
 const LOCK: &str = "lock";
+
+/// The time for which the removal of a folder is tried after its owner has ended.
+const TIME_TO_END: Duration = Duration::from_secs(10);
+const PAUSE_BETWEEN_ATTEMPTS: Duration = Duration::from_millis(50);
 
 /// A folder with its lock. Its owner removes it, since the last to end may be another process than the one that drops it.
 #[derive(Debug)]
@@ -48,8 +53,14 @@ impl LockedFolder {
 
 /// Waits until no process holds the lock of such a folder, and removes it.
 pub fn remove_when_free(folder: &Path) {
-    if File::open(folder.join(LOCK)).and_then(|lock| lock.lock()).is_ok() {
-        remove(folder);
+    if File::open(folder.join(LOCK)).and_then(|lock| lock.lock()).is_err() {
+        return;
+    }
+
+    // The processes that end with the owner take a moment to do so, and may add files until then.
+    let began = Instant::now();
+    while try_to_remove(folder).is_err() && folder.exists() && began.elapsed() < TIME_TO_END {
+        thread::sleep(PAUSE_BETWEEN_ATTEMPTS);
     }
 }
 
@@ -69,10 +80,14 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
 }
 
 fn remove(folder: &Path) {
-    let with_all_rights = |_| open_folders(folder).and_then(|()| fs::remove_dir_all(folder));
-    if let Err(error) = fs::remove_dir_all(folder).or_else(with_all_rights) {
+    if let Err(error) = try_to_remove(folder) {
         tracing::warn!("cannot remove {}: {error}", folder.display());
     }
+}
+
+fn try_to_remove(folder: &Path) -> io::Result<()> {
+    let with_all_rights = |_| open_folders(folder).and_then(|()| fs::remove_dir_all(folder));
+    fs::remove_dir_all(folder).or_else(with_all_rights)
 }
 
 #[cfg(test)]

@@ -187,9 +187,9 @@ enum Command {
     /// Be the harness inside such a world
     #[command(hide = true)]
     Guest(world::GuestArgs),
-    /// Remove the folder of such a world if its owner is killed
+    /// Remove a temporary folder of a store if its owner is killed
     #[command(hide = true)]
-    SweepTrunk(world::SweepArgs),
+    SweepScratch(world::SweepArgs),
 }
 
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
@@ -271,7 +271,7 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Debug(args) => debug::run(&args),
         Command::World(args) => world::run(&args),
         Command::Guest(args) => world::guest(&args),
-        Command::SweepTrunk(args) => Ok(world::sweep(&args)),
+        Command::SweepScratch(args) => Ok(world::sweep(&args)),
         Command::Init(args) => init::run(&args),
     }
 }

@@ -1,4 +1,5 @@
-//! `grudge world`, `grudge guest` and `grudge sweep-trunk`: the processes of a [simulated run of programs](grudge_run::programs).
+//! `grudge world` and `grudge guest`, the processes of a [simulated run of programs](grudge_run::programs), and
+//! `grudge sweep-scratch`, which removes the temporary files of runs.
 
 use std::path::PathBuf;
 
@@ -54,6 +55,6 @@ pub(super) fn guest(args: &GuestArgs) -> Result<Exit, Failure> {
 }
 
 pub(super) fn sweep(args: &SweepArgs) -> Exit {
-    programs::trunks::sweep(&args.folder);
+    run::scratch::sweep(&args.folder);
     Exit::Valid
 }

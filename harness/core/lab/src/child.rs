@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use grudge_run::runner::recovery;
-use grudge_run::scratch::Scratch;
+use grudge_run::scratch::{Purpose, Scratch};
 use grudge_run::{FinishedRun, subprocess};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
@@ -30,9 +30,7 @@ const TIME_FACTOR: u32 = 3;
 /// A process is killed if it takes so much longer than its test may.
 const TIME_MARGIN: Duration = Duration::from_secs(600);
 
-/// The beginning of the name of the folder that a run shares with its process.
-const SCRATCH_PREFIX: &str = ".test-";
-/// The files there: the test for the process, and the path of the run folder from it.
+/// The files in the folder that a run shares with its process: the test for the process, and the path of the run folder from it.
 const TEST_FILE: &str = "test.toml";
 const FOLDER_FILE: &str = "folder";
 
@@ -54,7 +52,7 @@ impl ChildRun {
     /// others may share. With `has_log`, it writes to our standard error.
     pub(super) fn start(job: &Job, patience: Duration, store: &Path, has_log: bool) -> Result<ChildRun, Failure> {
         let advice = || format!("cannot write {}: {}", store.display(), store::ADVICE);
-        let scratch = Scratch::create(store, SCRATCH_PREFIX).with_context(advice)?;
+        let scratch = Scratch::create(store, Purpose::Test).with_context(advice)?;
 
         let spec = with_programs_in(store, &job.spec)?;
         let test_file = scratch.path().join(TEST_FILE);

@@ -5,13 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
-use grudge_run::scratch::Scratch;
+use grudge_run::scratch::{Purpose, Scratch};
 use grudge_testbed::store;
 
 use super::Folders;
-
-/// The beginning of the name of the folder for runs that are not kept.
-const SCRATCH_PREFIX: &str = ".running-";
 
 /// Gives each run of a lab its store.
 pub(super) struct Stores {
@@ -43,7 +40,7 @@ impl Stores {
         let scratch = match &self.scratch {
             Some(scratch) => Arc::clone(scratch),
             None => {
-                let scratch = Scratch::create(parent, SCRATCH_PREFIX).with_context(advice)?;
+                let scratch = Scratch::create(parent, Purpose::Runs).with_context(advice)?;
                 Arc::clone(self.scratch.insert(Arc::new(scratch)))
             }
         };

@@ -99,9 +99,9 @@ fn processes_of(folder: &Path) -> usize {
     std::fs::read_dir("/proc").expect("it is mounted").flatten().filter(names_it).count()
 }
 
-fn trunks_in(store: &Path) -> usize {
-    let entries = std::fs::read_dir(store).into_iter().flatten().flatten();
-    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(".trunk-")).count()
+fn folders_in(store: &Path, prefix: &str) -> usize {
+    let folders = std::fs::read_dir(store).into_iter().flatten().flatten().filter(|entry| entry.path().is_dir());
+    folders.filter(|folder| folder.file_name().to_string_lossy().starts_with(prefix)).count()
 }
 
 #[test]
@@ -116,10 +116,10 @@ fn no_snapshot_outlives_a_search_that_is_killed() {
 
     assert!(log.any(|line| line.contains(BRANCH)), "the search has ended without a branch");
     assert!(processes_of(folder) > 1, "the trunk is not seen");
-    assert_eq!(trunks_in(&store), 1);
+    assert_eq!([".trunk-", ".running-"].map(|prefix| folders_in(&store, prefix)), [1, 1]);
     search.kill().expect("it still runs");
     search.wait().expect("it is a child");
 
     assert!(wait_until(|| processes_of(folder) == 0), "processes are left");
-    assert_eq!(trunks_in(&store), 0);
+    assert_eq!(folders_in(&store, "."), 0, "hidden folders are left");
 }

@@ -59,14 +59,11 @@ pub use study::{lacks_data, run_without_snapshots, study};
 
 use super::runner::caveats::Caveat;
 use super::runner::check_outcome::CheckOutcome;
-use super::scratch::Scratch;
+use super::scratch::{Purpose, Scratch};
 use super::{FinishedRun, folder, subprocess};
 
 /// The path at which the programs of a world see the run's folder.
 pub(crate) const FOLDER_INSIDE: &str = "/run/grudge";
-
-/// The beginning of the name of the folder for a second run, in that of the first.
-const SCRATCH_PREFIX: &str = ".again-";
 
 /// The files of the world in its folder.
 const DIGESTS: &str = "digests";
@@ -159,7 +156,7 @@ fn run_in_folder(
 }
 
 /// Makes the report of a run that is to be shown. If it has failed, it is run a second time first, to prove that it
-/// repeats and to list the calls that led to its violation. A [`study`] may have done that already.
+/// repeats and to list the calls that led to its violation. A [`study()`] may have done that already.
 pub fn conclude(FinishedRun { mut results, folder, .. }: FinishedRun) -> Result<FinishedRun, Failure> {
     let has_repeated = results.environment.world.as_ref().is_some_and(|world| world.has_repeated == Some(true));
 
@@ -286,7 +283,7 @@ struct Repetition<'a> {
 
 impl<'a> Repetition<'a> {
     fn in_temporary_folder(recorded: &'a RunFolder, spec: &'a TestSpec) -> Result<Repetition<'a>, Failure> {
-        let temporary = Scratch::create(recorded.path(), SCRATCH_PREFIX);
+        let temporary = Scratch::create(recorded.path(), Purpose::Repetition);
         let temporary = temporary.with_context(|| format!("cannot write in {}", recorded.path().display()))?;
 
         let folder = RunFolder::create(temporary.path(), "run", Timestamp::now())?;

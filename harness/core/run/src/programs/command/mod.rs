@@ -27,8 +27,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::order::{Inspection, Order, Report};
-use super::{SCRATCH_PREFIX, check_built, difference, environment, result_of_inspection, supervise};
-use crate::scratch::Scratch;
+use super::{check_built, difference, environment, result_of_inspection, supervise};
+use crate::scratch::{Purpose, Scratch};
 
 /// The folder in a store that has all such runs.
 const FAMILY: &str = "sim-command";
@@ -242,7 +242,7 @@ impl CommandRun {
     }
 
     fn repeat(&self, change: impl FnOnce(Order) -> Order) -> Result<Repetition, Failure> {
-        let folder = Scratch::create(&self.folder, SCRATCH_PREFIX);
+        let folder = Scratch::create(&self.folder, Purpose::Repetition);
         let folder = folder.with_context(|| format!("cannot write in {}", self.folder.display()))?;
 
         let report = self.request.supervise(folder.path(), |order| change(order.repeating(&self.folder)))?;

@@ -6,7 +6,6 @@
 
 mod doctor;
 pub(crate) mod protocol;
-mod sweeper;
 mod trunk;
 
 use std::path::{Path, PathBuf};
@@ -24,7 +23,6 @@ use grudge_testbed::spec::{Past, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::System;
 use protocol::Growth;
-pub use sweeper::sweep;
 use trunk::{Outcome, Trunk};
 
 use super::order::Report;

@@ -1,7 +1,7 @@
 //! One world that is kept for its snapshots.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, PipeWriter};
+use std::io::{self, BufReader, PipeReader, PipeWriter};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{self, ExitStatus, Output};
@@ -19,14 +19,10 @@ use jiff::Timestamp;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::protocol::{self, Command, Event, Growth};
-use super::sweeper::Sweeper;
 use crate::programs::order::Order;
 use crate::programs::{POLL_INTERVAL, environment, supervisor_command};
-use crate::scratch::Scratch;
+use crate::scratch::{Purpose, Scratch};
 use crate::sim::Study;
-
-/// The beginning of the name of its folder.
-pub(super) const SCRATCH_PREFIX: &str = ".trunk-";
 
 pub(super) struct Trunk {
     /// Its snapshots, oldest first.
@@ -53,7 +49,6 @@ struct Supervisor {
     errors: File,
     /// The thread that has started it, and with which it would end. It passes on the events.
     thread: Option<JoinHandle<io::Result<ExitStatus>>>,
-    _sweeper: Sweeper,
 }
 
 /// The end of a run.
@@ -67,13 +62,19 @@ pub(super) enum Outcome {
 impl Trunk {
     /// Starts one in a store, with its first run.
     pub(super) fn plant(spec: &TestSpec, system: &System, study: Study, growth: Growth, store: &Path) -> Result<Trunk> {
-        let scratch = Scratch::create(store, SCRATCH_PREFIX)?;
+        // The events end only when no process of the trunk is left that could write a file.
+        let (own_events, its_events) = io::pipe()?;
+        let scratch = Scratch::kept_by(own_events.try_clone()?, store, Purpose::Trunk)?;
+
         let folder = RunFolder::create(scratch.path(), "run", Timestamp::now())?;
         spec.write(&folder.test())?;
         fs::create_dir(folder.path().join(WORLD))?;
 
         let order = Order { growth: Some(growth), ..Order::of(&folder, spec, system).with(study) };
-        let supervisor = Supervisor::start(supervisor_command(&order, &environment::of(system))?, scratch.path())?;
+        let mut command = supervisor_command(&order, &environment::of(system))?;
+        command.stdout(its_events);
+
+        let supervisor = Supervisor::start(command, own_events, scratch.path())?;
         Ok(Trunk { snapshots: Vec::new(), study, supervisor, folder, _scratch: scratch })
     }
 
@@ -152,13 +153,10 @@ impl Trunk {
 }
 
 impl Supervisor {
-    fn start(mut command: process::Command, folder: &Path) -> Result<Supervisor> {
+    fn start(mut command: process::Command, own_events: PipeReader, folder: &Path) -> Result<Supervisor> {
         let errors = tempfile::tempfile_in(folder)?;
         let (its_commands, commands) = io::pipe()?;
-        let (own_events, its_events) = io::pipe()?;
-        command.stdin(its_commands).stdout(its_events).stderr(errors.try_clone()?);
-
-        let sweeper = Sweeper::start(folder, own_events.try_clone()?).context("cannot run `grudge sweep-trunk`")?;
+        command.stdin(its_commands).stderr(errors.try_clone()?);
 
         let (event_sender, events) = mpsc::channel();
         let (process_sender, process) = mpsc::channel();
@@ -175,7 +173,7 @@ impl Supervisor {
         })?;
 
         let process = process.recv().context("cannot run `grudge world`")??;
-        Ok(Supervisor { process, commands, events, errors, thread: Some(thread), _sweeper: sweeper })
+        Ok(Supervisor { process, commands, events, errors, thread: Some(thread) })
     }
 
     /// It may have ended.
