@@ -185,11 +185,13 @@ fn a_watch_may_not_stay_silent() {
 #[test]
 fn only_a_revision_below_a_compaction_may_be_refused() {
     let events = r#"2 watch {"from":2} {"start":2,"responses":[[[2,0,1]]],"progress":null};"#;
+    let empty = r#"2 watch {"from":2} {"start":2,"responses":[],"progress":null};"#;
     for (steps, words) in [
         (r#"0 compact 3; 1 watch {"from":2} !compacted"#, "valid"),
         (r#"0 compact 3; 1 watch {"from":3} !compacted"#, "unless the system compacts by itself"),
         (r#"1 watch {"from":3} !compacted"#, "valid"),
         (&format!(r#"1 watch {{"from":3}} !compacted; {events}"#), "a later watch from 2 got events"),
+        (&format!(r#"{empty} 1 watch {{"from":3}} !compacted; {events}"#), "valid"),
     ] {
         expect("watch", &format!("{WRITES} {events} {steps}"), words);
     }

@@ -54,7 +54,7 @@ impl LockedFolder {
 /// Waits until no process holds the lock of such a folder, and removes it.
 pub fn remove_when_free(folder: &Path) {
     if File::open(folder.join(LOCK)).and_then(|lock| lock.lock()).is_err() {
-        return;
+        return remove_if_empty(folder);
     }
 
     // The processes that end with the owner take a moment to do so, and may add files until then.
@@ -72,9 +72,8 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
         match File::open(folder.join(LOCK)).map(|lock| lock.try_lock()) {
             Ok(Ok(())) => remove(&folder),
             Ok(Err(TryLockError::WouldBlock)) => {}
-            Ok(Err(TryLockError::Error(error))) | Err(error) => {
-                tracing::debug!("cannot remove {}: {error}", folder.display());
-            }
+            Ok(Err(TryLockError::Error(error))) => tracing::debug!("cannot remove {}: {error}", folder.display()),
+            Err(_) => remove_if_empty(&folder),
         }
     }
 }
@@ -86,8 +85,26 @@ fn remove(folder: &Path) {
 }
 
 fn try_to_remove(folder: &Path) -> io::Result<()> {
-    let with_all_rights = |_| open_folders(folder).and_then(|()| fs::remove_dir_all(folder));
-    fs::remove_dir_all(folder).or_else(with_all_rights)
+    let with_all_rights = |_| open_folders(folder).and_then(|()| remove_with_lock_last(folder));
+    remove_with_lock_last(folder).or_else(with_all_rights)
+}
+
+/// If this process is killed meanwhile, the lock tells the next one that the rest may be removed.
+fn remove_with_lock_last(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else if entry.file_name() != LOCK {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    fs::remove_dir_all(folder)
+}
+
+/// A folder lacks its lock for a moment at its beginning and at its end, and has nothing else then.
+fn remove_if_empty(folder: &Path) {
+    let _ = fs::remove_dir(folder);
 }
 
 #[cfg(test)]
@@ -106,6 +123,16 @@ mod tests {
 
         let _next = create();
         assert_eq!([in_use.path().exists(), abandoned.exists()], [true, false]);
+    }
+
+    #[test]
+    fn a_folder_without_a_lock_is_removed_only_if_it_is_empty() {
+        let parent = tempfile::tempdir().expect("a temporary folder");
+        let folders = ["run-empty", "run-of-another/data"].map(|name| parent.path().join(name));
+        folders.iter().for_each(|folder| fs::create_dir_all(folder).expect("it is created"));
+
+        LockedFolder::create(parent.path(), "run-").expect("it is created");
+        assert_eq!(folders.map(|folder| folder.exists()), [false, true]);
     }
 
     /// An overlay leaves such a folder.

@@ -5,12 +5,22 @@
 
 use std::collections::BTreeMap;
 
-use grudge_checkers_history::{History, Operation, Outcome};
+use grudge_checkers_history::{History, Operation, Outcome, Process};
 
 use super::guarantee::BrokenGuarantees;
 use super::guarantee::WatchGuarantee::Resumable;
 use super::stream::StreamCall;
 use crate::recipes::outcome::{argument, succeeded};
+
+/// A watch that has got events from the revision at which it began.
+#[derive(Clone, Copy)]
+struct ServedWatch<'h> {
+    start: i64,
+    /// The position of the earliest call that may have opened it.
+    opened: usize,
+    /// The poll that has returned the events.
+    poll: Operation<'h>,
+}
 
 /// Checks each `watch` that failed as `compacted`. Returns the first refusal that only a compaction by the system itself
 /// would explain, in a test whose clients compact.
@@ -29,17 +39,20 @@ pub(super) fn check<'h>(
     // An action of the nemesis may be a compaction, too.
     let is_left_to_clients = !compactions.is_empty() && !history.events.iter().any(|event| event.f == "start-action");
 
+    let served_from = served_watches(operations)?;
+
     // For each node, the later watch that began at the lowest revision and got events.
-    let mut served: BTreeMap<Option<&str>, (i64, Operation<'h>)> = BTreeMap::new();
+    let mut served: BTreeMap<Option<&str>, ServedWatch<'h>> = BTreeMap::new();
     let mut refusals = Vec::new();
     let mut unexplained = None;
     for watch in operations.iter().rev().filter(|operation| operation.f() == "watch") {
         let StreamCall { from } = argument(watch)?;
         let Some(end) = watch.completion else { continue };
 
-        if succeeded(watch) && end.value["start"] == from && end.value["responses"][0].is_array() {
-            let lowest = served.entry(watch.node()).or_insert((from, *watch));
-            *lowest = if from <= lowest.0 { (from, *watch) } else { *lowest };
+        if let Some(poll) = served_from.get(&watch.call) {
+            let new = ServedWatch { start: from, opened: watch.call, poll: *poll };
+            let lowest = served.entry(poll.node()).or_insert(new);
+            *lowest = if from <= lowest.start { new } else { *lowest };
         }
 
         let begun = compactions.partition_point(|(call, _)| Some(*call) < watch.ret);
@@ -48,12 +61,12 @@ pub(super) fn check<'h>(
             continue;
         }
 
-        let later = served.get(&watch.node()).filter(|(start, later)| *start <= from && watch.ret < Some(later.call));
+        let later = served.get(&watch.node()).filter(|later| later.start <= from && watch.ret < Some(later.opened));
         match later {
-            Some((start, later)) => {
+            Some(ServedWatch { start, poll, .. }) => {
                 let words =
                     format!("was refused revision {from} as compacted, although a later watch from {start} got events");
-                refusals.push((*watch, *later, words));
+                refusals.push((*watch, *poll, words));
             }
             None if is_left_to_clients => unexplained = Some(*watch),
             None => {}
@@ -64,4 +77,29 @@ pub(super) fn check<'h>(
         broken.add(Resumable, watch, Some(later), words);
     }
     Ok(unexplained)
+}
+
+/// Returns the polls that have got the first events of a watch, by the position of the earliest call that may have opened it.
+///
+/// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking for the
+/// same revision, so any of those polls may have opened it.
+fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Operation<'h>>, String> {
+    let mut first_polls: BTreeMap<Process, (i64, usize)> = BTreeMap::new();
+    let mut served = BTreeMap::new();
+
+    for poll in operations.iter().filter(|operation| operation.f() == "watch") {
+        let StreamCall { from } = argument(poll)?;
+        let earlier = first_polls.remove(&poll.session()).filter(|(wanted, _)| *wanted == from);
+        let opened = earlier.map_or(poll.call, |(_, call)| call);
+        let Some(end) = poll.completion else { continue };
+
+        let has_events = succeeded(poll) && end.value["responses"][0].is_array();
+        if has_events && end.value["start"] == from {
+            served.insert(opened, *poll);
+        }
+        if !has_events && end.error.as_deref() != Some("compacted") {
+            first_polls.insert(poll.session(), (from, opened));
+        }
+    }
+    Ok(served)
 }

@@ -29,10 +29,12 @@ pub enum Purpose {
     Repetition,
     /// A world with snapshots, and the data of its nodes.
     Trunk,
+    /// The store in which `grudge doctor` tries a run.
+    Trial,
 }
 
 impl Purpose {
-    const ALL: [Purpose; 4] = [Purpose::Runs, Purpose::Test, Purpose::Repetition, Purpose::Trunk];
+    const ALL: [Purpose; 5] = [Purpose::Runs, Purpose::Test, Purpose::Repetition, Purpose::Trunk, Purpose::Trial];
 
     /// Returns the beginning of the folder's name.
     fn prefix(self) -> &'static str {
@@ -41,6 +43,7 @@ impl Purpose {
             Purpose::Test => ".test-",
             Purpose::Repetition => ".again-",
             Purpose::Trunk => ".trunk-",
+            Purpose::Trial => ".grudge-doctor-",
         }
     }
 }
