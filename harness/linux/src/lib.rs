@@ -12,6 +12,7 @@ pub mod locked_folder;
 pub mod mutex;
 pub mod net;
 pub mod programs;
+pub mod registers;
 pub mod resting_thread;
 pub mod rooted;
 pub mod sandbox;

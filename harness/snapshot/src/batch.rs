@@ -4,20 +4,23 @@
 //! each would cost far more than the call. So the process gets a *workspace*: some memory with a small loop, and with
 //! room for a list of calls and for their data.
 
-use std::arch::global_asm;
+use std::fs::File;
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+use grudge_linux::registers::CallRegisters;
 use nix::libc;
 use nix::sys::signal::Signal;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::sys::wait::WaitStatus;
 use syscalls::Sysno;
 
-use crate::tracee::{NO_CALL, Registers, Tracee, result_of};
+use crate::arch;
+use crate::tracee::{Tracee, result_of};
 
 /// The addresses of the workspace. No runtime or sanitizer asks for them, and the kernel hands out those near the stack.
 pub(crate) const WORKSPACE: Range<u64> = 0x4752_4447_0000..0x4752_4547_0000;
@@ -32,40 +35,10 @@ pub(crate) const END_MARK: Sysno = Sysno::getppid;
 const ENTRY_WORDS: usize = 9;
 const RESULT_WORD: usize = 8;
 
-// The list begins at rbx and ends at rbp. A thread without a filter passes the mark, and stops at the breakpoint.
-global_asm!(
-    ".pushsection .rodata",
-    ".globl grudge_batch_code",
-    ".hidden grudge_batch_code",
-    "grudge_batch_code:",
-    "2:  cmp rbx, rbp",
-    "    jae 3f",
-    "    mov rax, [rbx]",
-    "    mov rdi, [rbx + 8]",
-    "    mov rsi, [rbx + 16]",
-    "    mov rdx, [rbx + 24]",
-    "    mov r10, [rbx + 32]",
-    "    mov r8, [rbx + 40]",
-    "    mov r9, [rbx + 48]",
-    "    syscall",
-    "    mov [rbx + 64], rax",
-    "    add rbx, 72",
-    "    cmp rax, -4095",
-    "    jb 2b",
-    "    cmp qword ptr [rbx - 16], 0",
-    "    jne 2b",
-    "3:  mov eax, {mark}",
-    "    syscall",
-    "    int3",
-    ".org grudge_batch_code + {length}",
-    ".popsection",
-    mark = const END_MARK.id(),
-    length = const CODE_BYTES,
-);
-
-const CODE_BYTES: usize = 128;
+pub(crate) const CODE_BYTES: usize = 128;
 
 unsafe extern "C" {
+    /// The loop, of which each processor has [its own](arch). A thread without a filter passes the mark, and stops at a breakpoint.
     safe static grudge_batch_code: [u8; CODE_BYTES];
 }
 
@@ -76,7 +49,10 @@ pub(crate) fn add_workspace(tracee: Tracee, code: u64) -> Result<()> {
     let arguments = [WORKSPACE.start, WORKSPACE.end - WORKSPACE.start, rights as u64, flags as u64, u64::MAX, 0];
 
     tracee.call_from(code, Sysno::mmap, arguments).context("cannot add memory to a process")?;
-    write(tracee, WORKSPACE.start, &grudge_batch_code)
+
+    // Unlike process_vm_writev(2), this file lets the processor's cache of instructions know of a change.
+    let memory = File::options().write(true).open(format!("/proc/{}/mem", tracee.0))?;
+    Ok(memory.write_all_at(&grudge_batch_code, WORKSPACE.start)?)
 }
 
 fn write(tracee: Tracee, address: u64, bytes: &[u8]) -> Result<()> {
@@ -120,6 +96,12 @@ impl Batch {
     /// Adds a call after whose failure the others go on.
     pub(crate) fn attempt(&mut self, call: Sysno, arguments: &[u64]) -> CallId {
         self.add(call, arguments, true)
+    }
+
+    /// Adds a call that opens a file under the lowest free number.
+    pub(crate) fn open(&mut self, path: impl AsRef<Path>, access: i32) -> CallId {
+        let path = self.path(path);
+        self.call(Sysno::openat, &[libc::AT_FDCWD as u64, path, access as u64])
     }
 
     /// Adds a call of prctl(2).
@@ -188,18 +170,12 @@ impl Batch {
 fn run_list(tracee: Tracee, list: Range<u64>) -> Result<()> {
     let registers = tracee.registers()?;
     tracee.set_signal_mask(u64::MAX)?;
-    tracee.set_registers(Registers {
-        rip: WORKSPACE.start,
-        rbx: list.start,
-        rbp: list.end,
-        orig_rax: NO_CALL,
-        ..registers
-    })?;
+    tracee.set_registers(arch::with_list(registers, list).at_instruction(WORKSPACE.start).without_call())?;
 
     loop {
         match tracee.run()? {
             WaitStatus::Stopped(_, Signal::SIGTRAP) => return Ok(()),
-            WaitStatus::PtraceEvent(..) if tracee.registers()?.orig_rax == END_MARK.id() as u64 => return Ok(()),
+            WaitStatus::PtraceEvent(..) if tracee.registers()?.call_number() == END_MARK.id() as u64 => return Ok(()),
             WaitStatus::PtraceEvent(..) => {}
             other => bail!("{tracee} has stopped unexpectedly: {other:?}"),
         }

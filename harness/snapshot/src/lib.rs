@@ -18,9 +18,10 @@
 //! all lie in the tracer's memory.
 //!
 //! The tracer must have one thread, and must have entered a [sandbox]. It needs no root.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(target_os = "linux")]
 
 mod allowance;
+mod arch;
 mod batch;
 mod container;
 mod descriptors;
@@ -43,6 +44,7 @@ use descriptors::{Collector, Descriptions};
 use files::Files;
 pub use files::Storage;
 use files::nameless::NamelessFiles;
+use grudge_linux::registers::CallRegisters;
 use grudge_linux::{attic, sandbox};
 use loan::Lender;
 use memory::Memory;
@@ -252,10 +254,10 @@ impl Snapshot {
 
 /// Takes the memory and the descriptors from the first process, so that all others are made quickly and are as empty.
 fn clear(first: Tracee, lender: Lender) -> Result<()> {
-    batch::add_workspace(first, first.registers()?.rip)?;
+    batch::add_workspace(first, first.registers()?.instruction())?;
 
     let mut batch = Batch::default();
-    Memory::clear(&mut batch);
+    Memory::clear(first.0, &mut batch)?;
     lender.introduce(&mut batch);
     batch.run(first).map(drop)
 }

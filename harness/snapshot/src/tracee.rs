@@ -3,6 +3,7 @@
 use std::fmt;
 
 use anyhow::{Result, bail};
+use grudge_linux::registers::{self, CALL_INSTRUCTION, CallRegisters, RegisterSet, Registers};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::ptrace;
@@ -10,22 +11,13 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use syscalls::Sysno;
 
-/// The general registers of a thread.
-pub(crate) type Registers = libc::user_regs_struct;
+use crate::arch;
 
 /// The bytes of a `siginfo_t`.
 pub(crate) type SignalInfo = [u8; 128];
 
-/// The instruction `syscall`, and its length.
-const CALL_INSTRUCTION: libc::c_long = 0x05_0f;
-pub(crate) const CALL_LENGTH: u64 = 2;
-
-/// The call number of a thread that is in no call.
-pub(crate) const NO_CALL: u64 = u64::MAX;
-
-/// The set of registers for vectors and floating point (linux/elf.h), and more room than any processor needs for it.
-const NT_X86_XSTATE: usize = 0x202;
-const MAX_XSTATE_BYTES: usize = 16 << 10;
+/// More room than any processor needs for a set of registers.
+const MAX_SET_BYTES: usize = 16 << 10;
 
 // linux/ptrace.h; not every C library has them.
 const PTRACE_PEEKSIGINFO: u32 = 0x4209;
@@ -35,6 +27,14 @@ const PTRACE_SETSIGMASK: u32 = 0x420b;
 /// A thread, by its id for the caller. It stands at a stop unless one of these methods lets it run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tracee(pub Pid);
+
+/// The registers of a thread beside the general ones.
+pub(crate) struct ExtendedRegisters(Vec<SavedSet>);
+
+struct SavedSet {
+    set: RegisterSet,
+    bytes: Vec<u8>,
+}
 
 /// A queue of signals that are not delivered yet.
 #[derive(Clone, Copy)]
@@ -60,28 +60,27 @@ impl Tracee {
     }
 
     pub(crate) fn registers(self) -> Result<Registers> {
-        Ok(ptrace::getregs(self.0)?)
+        Ok(registers::read(self.0)?)
     }
 
     pub(crate) fn set_registers(self, registers: Registers) -> Result<()> {
-        Ok(ptrace::setregs(self.0, registers)?)
+        Ok(registers::write(self.0, &registers)?)
     }
 
-    /// Returns all other registers, in the format of the instruction `xsave`.
-    pub(crate) fn extended_registers(self) -> Result<Vec<u8>> {
-        let mut bytes = vec![0_u8; MAX_XSTATE_BYTES];
-        let mut buffer = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
-
-        // SAFETY: the request writes within the buffer, and sets its length.
-        unsafe { self.request(libc::PTRACE_GETREGSET as _, NT_X86_XSTATE, &raw mut buffer as usize) }?;
-        Ok(bytes[..buffer.iov_len].to_vec())
+    pub(crate) fn extended_registers(self) -> Result<ExtendedRegisters> {
+        let mut saved = vec![self.read_set(arch::VECTORS)?];
+        saved.extend(arch::FURTHER_SETS.iter().flat_map(|set| self.read_set(*set)));
+        Ok(ExtendedRegisters(saved))
     }
 
-    pub(crate) fn set_extended_registers(self, bytes: &[u8]) -> Result<()> {
-        let mut buffer = libc::iovec { iov_base: bytes.as_ptr().cast_mut().cast(), iov_len: bytes.len() };
+    fn read_set(self, set: RegisterSet) -> Result<SavedSet> {
+        let mut bytes = vec![0; MAX_SET_BYTES];
+        let length = set.read(self.0, &mut bytes)?;
+        Ok(SavedSet { set, bytes: bytes[..length].to_vec() })
+    }
 
-        // SAFETY: the request only reads the bytes.
-        unsafe { self.request(libc::PTRACE_SETREGSET as _, NT_X86_XSTATE, &raw mut buffer as usize) }.map(drop)
+    pub(crate) fn set_extended_registers(self, registers: &ExtendedRegisters) -> Result<()> {
+        Ok(registers.0.iter().try_for_each(|SavedSet { set, bytes }| set.write(self.0, bytes))?)
     }
 
     pub(crate) fn signal_mask(self) -> Result<u64> {
@@ -150,17 +149,21 @@ impl Tracee {
     /// Lets it make one call. That overwrites its code at `address` and its registers, so its program cannot go on.
     pub(crate) fn call_from(self, address: u64, call: Sysno, arguments: [u64; 6]) -> Result<u64> {
         self.set_signal_mask(u64::MAX)?;
-        ptrace::write(self.0, address as _, CALL_INSTRUCTION)?;
+        ptrace::write(self.0, address as _, CALL_INSTRUCTION as _)?;
 
-        let registers = with_arguments(self.registers()?, arguments);
-        self.set_registers(Registers { rip: address, rax: call.id() as u64, orig_rax: NO_CALL, ..registers })?;
+        self.set_registers(self.registers()?.at_instruction(address).with_next_call(call, arguments))?;
 
         // A call at which it has stood is skipped, and has an end, too.
-        while self.registers()?.rip == address {
+        while self.registers()?.instruction() == address {
             self.run_to_edge()?;
         }
         self.run_to_edge()?;
-        Ok(result_of(self.registers()?.rax)?)
+        self.result()
+    }
+
+    /// Returns the result of the call that it has just made.
+    pub(crate) fn result(self) -> Result<u64> {
+        Ok(result_of(registers::read_result(self.0)?.cast_unsigned())?)
     }
 }
 
@@ -168,11 +171,6 @@ impl fmt::Display for Tracee {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "thread {}", self.0)
     }
-}
-
-/// Puts the arguments of a call into their registers (syscall(2)).
-pub(crate) fn with_arguments(registers: Registers, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Registers {
-    Registers { rdi, rsi, rdx, r10, r8, r9, ..registers }
 }
 
 /// Decodes what a call has returned.

@@ -23,7 +23,6 @@ fn folder_with(test: &str) -> TempDir {
 }
 
 /// Returns a test of the server of the zoo, which a shell starts by `start`.
-#[cfg(target_arch = "x86_64")]
 fn of_server(start: &str, keys: &str) -> String {
     format!(
         r#"
@@ -99,7 +98,6 @@ fn a_bug_that_shows_without_faults_needs_none() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn of_two_kills_that_each_suffice_either_will_do() {
     let Some(_turn) = binary::turn("simulated programs") else { return };
 
@@ -117,7 +115,6 @@ fn of_two_kills_that_each_suffice_either_will_do() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_replay_on_real_processes_keeps_a_kill_inside_the_call_that_was_held() {
     let Some(_turn) = binary::turn("simulated programs") else { return };
 

@@ -96,7 +96,6 @@ fn the_explanation_names_the_step_that_has_broken_an_invariant() {
 
 #[test]
 #[ignore = "runs in `make test-long`"]
-#[cfg(target_arch = "x86_64")]
 fn a_long_search_of_a_replica_also_runs_it_as_a_program() {
     let Some(_turn) = binary::turn("simulated programs") else { return };
     let report = json(folder().path(), "explore raft --workload register --seed 1 --runs 800 --time 2s --rate 10", 0);

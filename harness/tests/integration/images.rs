@@ -110,14 +110,12 @@ fn a_volume_loses_what_was_not_synced() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_simulated_volume_loses_only_what_was_not_synced() {
     run_by("sim", "", "--faults power --rate 200", 0);
     run_by("sim", "args = ['--appendfsync', 'no']", "--faults power --rate 200", 1);
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_search_of_an_image_goes_on_from_snapshots() {
     let search = "--programs --workload register --faults power --sources episodes --time 3s --rate 20 --seed 1";
     let options = format!("{search} --runs 2 --jobs 1 --audit-branches -v");

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::binary::{self, printed};
 
 /// The commands that run a test, on real processes and in simulation.
-const WORLDS: &[&str] = if cfg!(target_arch = "x86_64") { &["test", "sim"] } else { &["test"] };
+const WORLDS: &[&str] = &["test", "sim"];
 
 /// Shell commands after which a program inherits a descriptor and three ignored signals, one of them a real-time signal.
 const CARELESS_CALLER: &str = "exec 7<test.toml; trap '' HUP QUIT 40";
@@ -166,7 +166,6 @@ fn a_node_has_the_trigger_that_reboots_on_a_read_only_mount() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_simulation_is_the_same_whatever_its_caller_has_left_open() {
     let Some(_turn) = binary::turn("inheritance") else { return };
     let project = Project::new("time = '1s'\nfaults = []", &format!("ls /proc/self/fd; {}", server("{data}")), "");

@@ -3,11 +3,10 @@
 use rustc_hash::FxHashMap;
 
 use crate::abi::Pointer;
-use crate::arch::PAGE_BYTES;
 use crate::machine::MachineId;
 use crate::process::{ProcessId, Processes, ThreadId};
 use crate::scheduler::Scheduler;
-use crate::tracee::{Mapping, Tracee};
+use crate::tracee::{Mapping, SMALLEST_PAGE_BYTES, Tracee};
 
 /// The bits of a wait or a wake that matches all others.
 pub(crate) const ANY_BITS: u32 = u32::MAX;
@@ -48,7 +47,7 @@ pub(crate) struct Waiter {
 
 impl Word {
     fn queue(&self) -> QueueId {
-        QueueId { machine: self.machine, offset: self.pointer.address() % PAGE_BYTES }
+        QueueId { machine: self.machine, offset: self.pointer.address() % SMALLEST_PAGE_BYTES }
     }
 
     fn is(&self, other: &Word) -> bool {

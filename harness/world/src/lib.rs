@@ -40,6 +40,9 @@
 //! | [`record`], [`limitations`] | the digest, the trace, and the calls that were refused or ignored |
 //! | [`coverage`] | the functions that were entered |
 //!
+//! What belongs to one processor lies in the folder `x86_64` or `aarch64`. Both offer the same names, and the rest of the crate
+//! knows the one that is compiled as `arch`.
+//!
 //! # Rarer differences from Linux
 //!
 //! The manual's page on simulated programs has those that programs meet most. These do not end a run either:
@@ -51,8 +54,8 @@
 //! - An option of a socket that Linux lacks is accepted if its number is below 128.
 //! - `MSG_MORE` joins no datagrams, `EPOLLEXCLUSIVE` wakes all waiters, and an epoll cannot watch `/proc/mounts`.
 //! - With `SO_PASSCRED`, `MSG_WAITALL` does not stop where the sender changes.
-//! - `cpuid` and `rdtsc` unblock SIGSEGV in a program that has no handler for it. In any program, they drop a SIGSEGV
-//!   that the thread has raised while blocking it.
+//! - The instructions that the world emulates, such as `rdtsc`, unblock SIGSEGV in a program that has no handler for it. In any
+//!   program, they drop a SIGSEGV that the thread has raised while blocking it.
 //! - The links in `/proc/self/ns` and the files in `/proc/self/maps` have the kernel's own numbers, which differ from
 //!   run to run, and from those of `stat`. That file joins all neighbours without a name that have the same rights.
 //! - A `splice` from a pipe at its end waits for room in the socket before it returns 0.
@@ -82,8 +85,10 @@
 //!
 //! These end a run, since the kernel waits where the world does not see it: on a Unix socket, a `recvmmsg` that waits for its
 //! second message, and a `recvmsg` with `MSG_WAITALL` that waits for credentials or descriptors.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(target_os = "linux")]
 
+#[cfg(target_arch = "aarch64")]
+mod aarch64;
 mod abi;
 mod calls;
 mod coverage;
@@ -106,8 +111,12 @@ mod timers;
 mod tracee;
 mod wait;
 mod world;
+#[cfg(target_arch = "x86_64")]
 mod x86_64;
 
+#[cfg(target_arch = "aarch64")]
+use aarch64 as arch;
+#[cfg(target_arch = "x86_64")]
 use x86_64 as arch;
 
 pub use arch::can_trap_cpuid;

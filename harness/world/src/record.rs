@@ -15,12 +15,12 @@ use grudge_linux::simulation::{Computation, Handicaps};
 use nix::libc;
 use serde::{Deserialize, Serialize};
 
-use crate::arch::CallRegisters;
 use crate::halt::{Halt, Place};
 use crate::limitations::{Limitation, Limitations, name_limitations};
 use crate::machine::MachineId;
 use crate::process::Thread;
 use crate::settings::Settings;
+use crate::tracee::CallRegisters;
 
 /// The most files that are listed as inputs.
 const MAX_INPUTS: usize = 20_000;

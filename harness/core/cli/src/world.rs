@@ -33,11 +33,11 @@ pub(super) struct SweepArgs {
     folder: PathBuf,
 }
 
-#[cfg_attr(not(all(feature = "programs", target_arch = "x86_64")), expect(unused_variables))]
+#[cfg_attr(not(feature = "programs"), expect(unused_variables))]
 pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
     programs::check_built()?;
 
-    #[cfg(all(feature = "programs", target_arch = "x86_64"))]
+    #[cfg(feature = "programs")]
     programs::supervisor::run(&args.order)?;
     Ok(Exit::Valid)
 }

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, RenameFlags, renameat, renameat2};
+use nix::libc::nlink_t;
 use nix::sys::stat::{FileStat, fstatat};
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
@@ -77,7 +78,7 @@ pub(super) struct NameJournal {
     trash: Arc<OwnedFd>,
     next: u64,
     /// Number of names in the trash, by inode.
-    removed: HashMap<u64, u64>,
+    removed: HashMap<u64, nlink_t>,
 }
 
 impl NameJournal {
@@ -91,7 +92,7 @@ impl NameJournal {
     }
 
     /// Returns the number of a file's names in the trash; the node must not see them.
-    pub(super) fn removed(&self, ino: u64) -> u64 {
+    pub(super) fn removed(&self, ino: u64) -> nlink_t {
         self.removed.get(&ino).copied().unwrap_or(0)
     }
 

@@ -58,7 +58,7 @@ impl Anonymous {
             Anonymous::Counter => (Sysno::eventfd2, [0, 0, 0]),
             Anonymous::Timer => (Sysno::timerfd_create, [libc::CLOCK_MONOTONIC as u64, 0, 0]),
             Anonymous::Signals(mask) => {
-                (Sysno::signalfd, [u64::MAX, ptr::from_ref(mask) as u64, size_of_val(mask) as u64])
+                (Sysno::signalfd4, [u64::MAX, ptr::from_ref(mask) as u64, size_of_val(mask) as u64])
             }
             Anonymous::Inotify => (Sysno::inotify_init1, [0, 0, 0]),
             Anonymous::Process(pid) => (Sysno::pidfd_open, [*pid, 0, 0]),

@@ -76,7 +76,7 @@ impl Table {
             if number == lowest_free {
                 lowest_free += 1;
             } else {
-                batch.call(Sysno::dup2, &[lowest_free, number]);
+                batch.call(Sysno::dup3, &[lowest_free, number]);
                 batch.call(Sysno::close, &[lowest_free]);
             }
             batch.call(Sysno::fcntl, &[number, libc::F_SETFD as u64, entry.closes_on_exec.into()]);

@@ -17,12 +17,13 @@ use nix::libc;
 use nix::unistd::Pid;
 pub(crate) use origin::Origin;
 use pages::{Pages, Reader};
-use regions::{END_OF_MEMORY, Region};
+use regions::Region;
 use rustix::fs::OFlags;
 use syscalls::Sysno;
 
 use crate::allowance::Allowance;
-use crate::batch::{Batch, WORKSPACE};
+use crate::arch;
+use crate::batch::{Batch, CallId, WORKSPACE};
 use crate::container::{Container, ContainerId};
 use crate::files::FileId;
 use crate::files::nameless::{NamelessFiles, NamelessId};
@@ -31,6 +32,9 @@ use crate::tracee::Tracee;
 
 /// Looking for the pages of a larger mapping would take too long. Sanitizers reserve terabytes.
 const MAX_MAPPING_BYTES: u64 = 256 << 30;
+
+/// The place in the workspace at which the kernel's vDSO waits, while the other memory of a process is replaced.
+const PARKED_VDSO: u64 = WORKSPACE.end - (1 << 20);
 
 /// The flags of proc_pid_smaps(5) that madvise(2) sets.
 const ADVICE: [(&str, i32); 5] = [
@@ -62,6 +66,8 @@ enum Backing {
     File(Origin),
     Nameless(NamelessId),
     SystemV,
+    /// The kernel, which has mapped it at the start of the first process. It cannot be made, only moved.
+    Vdso,
 }
 
 /// Reads the memory of one process.
@@ -101,7 +107,11 @@ impl Saver<'_> {
     fn backing_of(&mut self, region: &mut Region) -> Result<Option<Backing>> {
         let name = region.path.as_os_str().as_bytes();
 
-        // The kernel's own vDSO is hidden from the programs of a world, and so becomes memory that nobody uses.
+        if region.is_needed_vdso() {
+            return Ok(Some(Backing::Vdso));
+        }
+
+        // The clocks in the kernel's own vDSO are hidden from the programs of a world, and so become memory that nobody uses.
         if !name.starts_with(b"/") {
             ensure!(region.file.inode == 0, "it has mapped {}", region.path.display());
             return Ok(Some(Backing::Zeros));
@@ -186,9 +196,15 @@ impl Memory {
     }
 
     /// Takes all memory from a process, but for its workspace.
-    pub(crate) fn clear(batch: &mut Batch) {
+    pub(crate) fn clear(pid: Pid, batch: &mut Batch) -> Result<()> {
+        if arch::NEEDS_KERNEL_VDSO {
+            let vdso = Region::all_of(pid)?.into_iter().find(Region::is_needed_vdso).context("it has no vDSO")?;
+            move_memory(batch, vdso.addresses.start, PARKED_VDSO, vdso.length());
+        }
+
         batch.call(Sysno::munmap, &[0, WORKSPACE.start]);
-        batch.call(Sysno::munmap, &[WORKSPACE.end, END_OF_MEMORY - WORKSPACE.end]);
+        batch.call(Sysno::munmap, &[WORKSPACE.end, arch::end_of_memory() - WORKSPACE.end]);
+        Ok(())
     }
 
     /// Gives it to a process whose memory was cleared, and that has its keys of pkeys(7).
@@ -200,7 +216,7 @@ impl Memory {
             let Mapping { region, backing } = &same_file[0];
 
             match backing {
-                Backing::Zeros | Backing::SystemV => map_all(&mut batch),
+                Backing::Zeros | Backing::SystemV | Backing::Vdso => map_all(&mut batch),
                 Backing::Nameless(id) => lender.lend(&mut batch, nameless.handle(*id), map_all),
                 Backing::File(origin) => {
                     let access = if region.may_write_file() { libc::O_RDWR } else { libc::O_RDONLY };
@@ -218,6 +234,10 @@ impl Memory {
         self.mappings.iter().for_each(|mapping| mapping.complete(&mut batch));
         batch.run(tracee).map(drop)
     }
+}
+
+fn move_memory(batch: &mut Batch, from: u64, to: u64, length: u64) -> CallId {
+    batch.call(Sysno::mremap, &[from, length, length, (libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED) as u64, to])
 }
 
 impl Region {
@@ -254,6 +274,7 @@ impl Mapping {
         match self.backing {
             Backing::Zeros => map(flags | libc::MAP_ANONYMOUS, 0),
             Backing::File(_) | Backing::Nameless(_) => map(flags, region.offset),
+            Backing::Vdso => move_memory(batch, PARKED_VDSO, start, region.length()),
             Backing::SystemV => {
                 let access = if region.may_write_file() { 0 } else { libc::SHM_RDONLY };
                 batch.call(Sysno::shmat, &[region.file.inode, start, access as u64])

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use nix::unistd::Pid;
-use syscalls::Sysno;
 
 use crate::batch::Batch;
 use crate::container::{Container, ContainerId};
@@ -33,8 +32,7 @@ impl Origin {
     pub(crate) fn open(self, batch: &mut Batch, lender: Lender, path: &Path, access: i32) -> Result<Option<File>> {
         match self {
             Origin::Container => {
-                let path = batch.path(path);
-                batch.call(Sysno::open, &[path, access as u64]);
+                batch.open(path, access);
                 Ok(None)
             }
             Origin::Tracer => {

@@ -8,8 +8,7 @@ use std::os::unix::fs::FileExt;
 use anyhow::{Result, ensure};
 use nix::sys::uio::{RemoteIoVec, process_vm_writev};
 use nix::unistd::Pid;
-
-pub(crate) const PAGE_BYTES: usize = 4_096;
+use rustix::param::page_size;
 
 /// The pages that are looked at, or read, at a time.
 const PAGES_AT_A_TIME: usize = 512;
@@ -36,8 +35,8 @@ pub(super) struct Pages {
 }
 
 fn pieces(addresses: Range<u64>) -> impl Iterator<Item = Range<u64>> {
-    const STEP: usize = PAGES_AT_A_TIME * PAGE_BYTES;
-    addresses.clone().step_by(STEP).map(move |start| start..addresses.end.min(start + STEP as u64))
+    let step = PAGES_AT_A_TIME * page_size();
+    addresses.clone().step_by(step).map(move |start| start..addresses.end.min(start + step as u64))
 }
 
 impl Reader {
@@ -49,21 +48,21 @@ impl Reader {
     pub(super) fn own_parts(&self, addresses: Range<u64>) -> Result<Vec<Range<u64>>> {
         let mut parts: Vec<Range<u64>> = Vec::new();
         let mut entries = [0; PAGES_AT_A_TIME * size_of::<u64>()];
-        let place_of = |address: u64| address / PAGE_BYTES as u64 * size_of::<u64>() as u64;
+        let place_of = |address: u64| address / page_size() as u64 * size_of::<u64>() as u64;
 
         for piece in pieces(addresses) {
             let entries = &mut entries[..place_of(piece.end - piece.start) as usize];
             self.map.read_exact_at(entries, place_of(piece.start))?;
 
-            for (address, entry) in piece.step_by(PAGE_BYTES).zip(entries.as_chunks().0) {
+            for (address, entry) in piece.step_by(page_size()).zip(entries.as_chunks().0) {
                 let entry = u64::from_ne_bytes(*entry);
                 if entry & (IS_PRESENT | IS_SWAPPED) == 0 || entry & IS_OF_FILE != 0 {
                     continue;
                 }
 
                 match parts.last_mut().filter(|last| last.end == address) {
-                    Some(last) => last.end += PAGE_BYTES as u64,
-                    None => parts.push(address..address + PAGE_BYTES as u64),
+                    Some(last) => last.end += page_size() as u64,
+                    None => parts.push(address..address + page_size() as u64),
                 }
             }
         }
@@ -77,7 +76,7 @@ impl Reader {
             buffer.resize((piece.end - piece.start) as usize, 0);
             let length = self.memory.read_at(&mut buffer, piece.start).unwrap_or(0);
 
-            for (address, page) in piece.step_by(PAGE_BYTES).zip(buffer[..length].chunks(PAGE_BYTES)) {
+            for (address, page) in piece.step_by(page_size()).zip(buffer[..length].chunks(page_size())) {
                 take(address, page)?;
             }
             if length < buffer.len() {

@@ -11,10 +11,8 @@ use nix::libc;
 use nix::sys::stat::makedev;
 use nix::unistd::Pid;
 
+use crate::arch;
 use crate::files::FileId;
-
-/// The addresses above these belong to the kernel.
-pub(crate) const END_OF_MEMORY: u64 = 0x7fff_ffff_f000;
 
 /// One mapping.
 pub(super) struct Region {
@@ -46,7 +44,7 @@ impl Region {
             }
         }
 
-        regions.retain(|region| region.addresses.end <= END_OF_MEMORY);
+        regions.retain(|region| region.addresses.end <= arch::end_of_memory());
         Ok(regions)
     }
 
@@ -88,6 +86,11 @@ impl Region {
     /// Returns true if it has the flag with these two letters.
     pub(super) fn has_flag(&self, flag: &str) -> bool {
         self.flags.split(' ').any(|other| other == flag)
+    }
+
+    /// Returns true if it is the kernel's vDSO, and programs cannot do without that.
+    pub(super) fn is_needed_vdso(&self) -> bool {
+        arch::NEEDS_KERNEL_VDSO && self.path.as_os_str() == "[vdso]"
     }
 
     pub(super) fn length(&self) -> u64 {

@@ -13,7 +13,7 @@ use crate::container::on_other_thread;
 const MAX_ID: i32 = 1_000;
 
 /// The flag in the mode of a segment that ends with its last user (linux/shm.h).
-const SHM_DEST: u16 = 0o1000;
+const SHM_DEST: i32 = 0o1000;
 
 /// The segments of a namespace, by ascending ids.
 #[derive(Default)]
@@ -56,12 +56,17 @@ fn ids_of(kind: &str) -> Result<Vec<i32>> {
     Ok(ids)
 }
 
+/// The type of this field differs between processors.
+fn mode_of(description: &libc::shmid_ds) -> i32 {
+    i64::from(description.shm_perm.mode) as i32
+}
+
 impl Segment {
     fn read(id: i32) -> Result<Segment> {
         // SAFETY: zeros are a valid `struct shmid_ds`.
         let mut description: libc::shmid_ds = unsafe { std::mem::zeroed() };
         control(id, libc::IPC_STAT, &mut description)?;
-        ensure!(description.shm_perm.mode & SHM_DEST == 0, "it uses shared memory of System V that it has removed");
+        ensure!(mode_of(&description) & SHM_DEST == 0, "it uses shared memory of System V that it has removed");
         ensure!(id <= MAX_ID, "it has made more than {MAX_ID} segments of shared memory of System V");
 
         let content = with_memory(id, description.shm_segsz, |memory| memory.to_vec())?;
@@ -70,7 +75,7 @@ impl Segment {
 
     fn create(&self) -> Result<()> {
         let mut description = self.description;
-        let flags = libc::IPC_CREAT | libc::IPC_EXCL | i32::from(description.shm_perm.mode);
+        let flags = libc::IPC_CREAT | libc::IPC_EXCL | mode_of(&description);
 
         // Counting up to the id also lets later segments get the ids that they would have got.
         loop {

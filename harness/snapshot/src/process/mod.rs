@@ -189,7 +189,7 @@ impl Process {
         for thread in &self.threads[1..] {
             let mut batch = Batch::default();
             thread.restore_settings(&mut batch, own_id, &supplies.credentials_of_tracer);
-            batch.run(thread.tracee)?;
+            thread.run_last(batch)?;
         }
 
         // All threads block all signals by now.
@@ -200,7 +200,7 @@ impl Process {
         }
         leader.restore_settings(&mut batch, own_id, &supplies.credentials_of_tracer);
         self.settings.restore_last(&mut batch);
-        batch.run(leader.tracee)?;
+        leader.run_last(batch)?;
 
         self.threads[1..].iter().try_for_each(Thread::restore_stop)?;
         leader.restore_stop_without_workspace()

@@ -178,8 +178,7 @@ impl SignalAction {
 /// Asks a process with a workspace for the last id of its PID namespace.
 pub(super) fn last_pid_for(tracee: Tracee) -> Result<i32> {
     let mut batch = Batch::default();
-    let path = batch.path(LAST_PID);
-    let opened = batch.call(Sysno::open, &[path, libc::O_RDONLY as u64]);
+    let opened = batch.open(LAST_PID, libc::O_RDONLY);
     let descriptor = batch.run(tracee)?.raw(opened);
 
     let mut batch = Batch::default();

@@ -1,6 +1,7 @@
 //! One thread: its registers, its signals, and the stop at which it stands.
 
 use anyhow::{Context, Result, bail, ensure};
+use grudge_linux::registers::{CallRegisters, NO_CALL, Registers};
 use nix::libc;
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
@@ -8,12 +9,9 @@ use procfs::process::Task;
 use syscalls::Sysno;
 
 use super::credentials::Credentials;
+use crate::arch::Traps;
 use crate::batch::{Batch, END_MARK, WORKSPACE};
-use crate::tracee::{CALL_LENGTH, NO_CALL, Queue, Registers, SignalInfo, Tracee, result_of, with_arguments};
-
-// The commands of arch_prctl(2) for the instruction `cpuid`, which a world lets fault.
-const ARCH_GET_CPUID: u64 = 0x1011;
-const ARCH_SET_CPUID: u64 = 0x1012;
+use crate::tracee::{ExtendedRegisters, Queue, SignalInfo, Tracee};
 
 pub(crate) struct Thread {
     pub tracee: Tracee,
@@ -22,7 +20,7 @@ pub(crate) struct Thread {
     credentials: Credentials,
     stop: Stop,
     registers: Registers,
-    extended_registers: Vec<u8>,
+    extended_registers: ExtendedRegisters,
     signal_mask: u64,
     pending_signals: Vec<SignalInfo>,
     settings: Settings,
@@ -48,7 +46,7 @@ struct Settings {
     robust_list: [u64; 2],
     name: [u64; 2],
     secure_bits: u64,
-    traps_cpuid: bool,
+    traps: Traps,
 }
 
 impl Thread {
@@ -59,7 +57,7 @@ impl Thread {
         let registers = tracee.registers()?;
 
         let stop = match tracee.event()? {
-            libc::PTRACE_EVENT_SECCOMP if registers.orig_rax != NO_CALL => Stop::BeforeCall,
+            libc::PTRACE_EVENT_SECCOMP if registers.call_number() != NO_CALL => Stop::BeforeCall,
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK => Stop::InClone,
             libc::PTRACE_EVENT_SECCOMP | 0 => Stop::Elsewhere,
             _ => bail!("it is about to start a program"),
@@ -106,7 +104,7 @@ impl Thread {
         batch.call(Sysno::get_robust_list, &[0, robust_list, robust_list + 8]);
         batch.control(libc::PR_GET_NAME, &[name]);
         let secure_bits = batch.control(libc::PR_GET_SECUREBITS, &[]);
-        let has_cpuid = batch.attempt(Sysno::arch_prctl, &[ARCH_GET_CPUID]);
+        let traps = Traps::ask(&mut batch);
 
         let answers = batch.run(self.tracee)?;
         self.settings = Settings {
@@ -115,21 +113,18 @@ impl Thread {
             robust_list: answers.words(robust_list),
             name: answers.words(name),
             secure_bits: answers.raw(secure_bits),
-            traps_cpuid: answers.result(has_cpuid) == Some(0),
+            traps: traps(&answers),
         };
+
+        // It may have stood at the end of a call, but no longer does.
+        self.registers = self.registers.with_hidden_of(&self.tracee.registers()?);
         Ok(())
     }
 
     /// Adds the calls by which a new thread becomes this one, but for its registers. `process` is the id of that.
     pub(super) fn restore_settings(&self, batch: &mut Batch, process: u64, of_tracer: &Credentials) {
-        let Settings {
-            signal_stack: [start, flags, length],
-            clear_on_exit,
-            robust_list,
-            name,
-            secure_bits,
-            traps_cpuid,
-        } = self.settings;
+        let Settings { signal_stack: [start, flags, length], clear_on_exit, robust_list, name, secure_bits, traps } =
+            self.settings;
 
         // The kernel works out by itself whether the thread is on that stack.
         let signal_stack = batch.words(&[start, flags & !(libc::SS_ONSTACK as u64), length]);
@@ -139,15 +134,19 @@ impl Thread {
         batch.call(Sysno::set_tid_address, &[clear_on_exit]);
         batch.call(Sysno::set_robust_list, &robust_list);
         batch.control(libc::PR_SET_NAME, &[name]);
-        if traps_cpuid {
-            batch.call(Sysno::arch_prctl, &[ARCH_SET_CPUID, 0]);
-        }
+        traps.restore(batch);
 
         for info in &self.pending_signals {
             let address = batch.bytes(info);
             batch.call(Sysno::rt_tgsigqueueinfo, &[process, self.own_id(), number_of(info) as u64, address]);
         }
         self.credentials.restore(batch, secure_bits, of_tracer);
+    }
+
+    /// Lets it run its last batch. That keeps the registers which cannot be set at its own stop, so it gets them beforehand.
+    pub(super) fn run_last(&self, batch: Batch) -> Result<()> {
+        self.tracee.set_registers(self.registers)?;
+        batch.run(self.tracee).map(drop)
     }
 
     /// Gives it its registers at its stop. It stands at the end of a batch, where the filter has stopped it.
@@ -162,17 +161,14 @@ impl Thread {
     pub(super) fn restore_stop_without_workspace(&self) -> Result<()> {
         let tracee = self.tracee;
         let arguments = [WORKSPACE.start, WORKSPACE.end - WORKSPACE.start, 0, 0, 0, 0];
-        let removal =
-            Registers { orig_rax: Sysno::munmap.id() as u64, ..with_arguments(tracee.registers()?, arguments) };
 
-        tracee.set_registers(removal)?;
+        tracee.set_registers(tracee.registers()?.with_call(Sysno::munmap, arguments))?;
         tracee.run_to_edge()?;
-        result_of(tracee.registers()?.rax)?;
+        tracee.result()?;
 
         // It gets back to the filter by the instruction of its own call.
         if self.stop == Stop::BeforeCall {
-            let rip = self.registers.rip - CALL_LENGTH;
-            tracee.set_registers(Registers { rip, rax: END_MARK.id() as u64, orig_rax: NO_CALL, ..self.registers })?;
+            tracee.set_registers(self.registers.before_call().with_next_call(END_MARK, self.registers.arguments()))?;
 
             let stop = tracee.run()?;
             ensure!(matches!(stop, WaitStatus::PtraceEvent(..)), "{tracee} has not come to its call: {stop:?}");

@@ -96,10 +96,9 @@ fn services_see_each_others_changes_in_a_volume_or_path_that_they_share() {
     project.write("src/file", "1");
     project.write("one", "2");
     project.expect(SHORT, 0, &[]);
-    if cfg!(target_arch = "x86_64") {
-        let line = "sim compose.yaml --faults power:db --time 3s --fault-gap 1s --fault-hold 200ms --seed 1";
-        project.expect(line, 0, &["shared volumes: no loss of power or fault of disks reaches /file of `worker`"]);
-    }
+
+    let line = "sim compose.yaml --faults power:db --time 3s --fault-gap 1s --fault-hold 200ms --seed 1";
+    project.expect(line, 0, &["shared volumes: no loss of power or fault of disks reaches /file of `worker`"]);
     assert_eq!([project.read("src/file"), project.read("one")], ["1", "2"]);
 }
 
@@ -111,7 +110,6 @@ fn the_null_device_blanks_a_file() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
     let fails_once = "test -e /tmp/failed && exec sleep 1000; : >/tmp/failed; sleep 1; exit 1";
     let table: [(_, _, _, &[&str]); 5] = [
@@ -130,7 +128,6 @@ fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_loss_of_power_spares_what_a_service_has_written_before_it_was_ready() {
     let script = "if test -z $(redis-cli -h db getset installed 1); then echo rule >/data/conf; fi; test -s /data/conf";
     let worker = checking(script, "volumes: [/data], depends_on: { db: { condition: service_healthy } }");
@@ -178,7 +175,6 @@ fn init_writes_what_a_compose_file_lacks() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn init_simulates_an_application_with_a_secret() {
     let Some(project) = beside_redis("\n    environment: { DB_PASSWORD: only-for-this-test }") else { return };
     project.expect("init compose.yaml", 0, &["It also runs in simulation"]);

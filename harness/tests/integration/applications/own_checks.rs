@@ -1,5 +1,4 @@
 //! What a test in Python declares and asserts counts, and the names that it chooses do not.
-#![cfg(target_arch = "x86_64")]
 
 use super::Project;
 

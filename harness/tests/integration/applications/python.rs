@@ -29,7 +29,6 @@ fn a_correct_server_satisfies_the_model_and_the_invariant() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn lost_writes_violate_both_in_simulation() {
     let Some(project) = counters("plan", "no") else { return };
     project.expect(&format!("sim kv.toml {KILLS}"), 1, &["linearizable counter: invalid", "was returned twice"]);
@@ -53,21 +52,18 @@ fn an_exception_is_the_users_and_has_its_place() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn nothing_but_refusals_in_the_end_is_no_violation() {
     let Some(project) = counters("sold_out", "no") else { return };
     project.expect(&format!("sim kv.toml {NO_FAULTS}"), 2, &["failed with `sold-out`, which may be the right answer"]);
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn reads_that_time_out_in_the_end_are_no_refusals() {
     let Some(project) = counters("hanging", "no") else { return };
     project.expect(&format!("sim kv.toml {NO_FAULTS}"), 1, &["liveness: invalid"]);
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
     let table = [("draining", 0, "liveness: valid"), ("endless", 2, "was still falling"), ("stuck", 1, "50 pending")];
     for (plan, code, text) in table {
@@ -77,7 +73,6 @@ fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
 }
 
 #[test]
-#[cfg(target_arch = "x86_64")]
 fn a_number_that_falls_in_the_answers_of_the_server_is_waited_for() {
     let Some(project) = counters("quoting", "no") else { return };
     project.expect(&format!("sim kv.toml {NO_FAULTS}"), 0, &["liveness: valid"]);

@@ -1,5 +1,4 @@
 //! Unmodified programs in simulation, most of them the server in `server.py`.
-#![cfg(target_arch = "x86_64")]
 
 mod command;
 mod explain;

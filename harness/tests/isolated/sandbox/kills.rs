@@ -57,7 +57,7 @@ fn killed_at_random() -> Result<(), Failed> {
 }
 
 fn killed_while_simulating() -> Result<(), Failed> {
-    if refused_here() || !cfg!(target_arch = "x86_64") {
+    if refused_here() {
         return Ok(());
     }
 

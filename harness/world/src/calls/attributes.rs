@@ -16,7 +16,7 @@ use crate::descriptor::{Table, path_of};
 use crate::storage::{Inode, Storage, Times, proc_numbers};
 use crate::world::World;
 
-const BLOCK_BYTES: i64 = 4_096;
+pub(crate) const BLOCK_BYTES: i64 = 4_096;
 
 /// The blocks that every file system claims to have, of which half are free.
 const BLOCKS: i64 = 32 << 20;
@@ -134,7 +134,7 @@ fn steady(storage: &mut Storage, call: &Call, target: Target, mut stat: libc::st
         stat.st_dev = storage.device_of(call, &stat);
         stat.st_ino = storage.number_of(call, inode);
     }
-    stat.st_blksize = BLOCK_BYTES;
+    stat.st_blksize = BLOCK_BYTES as _;
 
     let filled = stat.st_size.cast_unsigned().min(inode.filled.get().unwrap_or(u64::MAX));
     stat.st_blocks = (filled.div_ceil(BLOCK_BYTES as u64) * 8).cast_signed();
@@ -145,7 +145,7 @@ fn extended(stat: &libc::stat) -> Statx {
     Statx {
         mask: libc::STATX_BASIC_STATS,
         block_size: stat.st_blksize as u32,
-        links: stat.st_nlink as u32,
+        links: stat.st_nlink as _,
         user: stat.st_uid,
         group: stat.st_gid,
         mode: stat.st_mode as u16,

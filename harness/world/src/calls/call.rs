@@ -10,14 +10,13 @@ use syscalls::Sysno;
 use super::arguments::{Argument, Replaceable, Timeout};
 use super::{CallError, CallResult, Outcome, disk};
 use crate::abi::{Fd, Timespec};
-use crate::arch::{CallRegisters, Registers};
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{NamespaceId, ProcessId, Processes, ThreadId};
 use crate::time::{self, ClockKind, Clocks, Deadline};
 use crate::timeline::Timeline;
-use crate::tracee::{self, Stop, Tracee, Watchdog};
+use crate::tracee::{self, CallRegisters, Registers, Stop, Tracee, Watchdog};
 use crate::wait::{OnSignal, Wait};
 
 /// The call at which the running thread stands, with what belongs to the caller: its memory, descriptors and clocks.

@@ -8,10 +8,10 @@ use rand::Rng;
 
 use super::{Call, CallResult, Outcome};
 use crate::abi::{Buffer, Pointer, Rusage, Sysinfo, Tms};
-use crate::arch::PAGE_BYTES;
 use crate::machine::{FREE_MEMORY_BYTES, MEMORY_BYTES, Machines};
 use crate::process::Processes;
 use crate::time::{self, ClockKind};
+use crate::tracee::page_bytes;
 
 /// The most random bytes of one call.
 const MAX_RANDOM_BYTES: usize = 32 << 20;
@@ -80,7 +80,7 @@ pub(super) fn tell_processor(call: &Call, processor: Pointer<u32>, node: Pointer
 pub(super) fn tell_resident_pages(call: &Call, memory: Buffer, vector: Pointer<u8>) -> CallResult {
     let first = memory.start.address();
     let length = memory.length as u64;
-    if !first.is_multiple_of(PAGE_BYTES) {
+    if !first.is_multiple_of(page_bytes()) {
         return Err(Errno::EINVAL.into());
     }
 
@@ -89,6 +89,6 @@ pub(super) fn tell_resident_pages(call: &Call, memory: Buffer, vector: Pointer<u
         return Err(Errno::ENOMEM.into());
     }
 
-    call.tracee.write_array(vector, &vec![1; length.div_ceil(PAGE_BYTES) as usize])?;
+    call.tracee.write_array(vector, &vec![1; length.div_ceil(page_bytes()) as usize])?;
     Ok(Outcome::DONE)
 }

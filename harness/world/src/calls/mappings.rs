@@ -8,11 +8,10 @@ use nix::libc;
 
 use super::{Call, CallResult, Outcome, disk};
 use crate::abi::{Buffer, Fd};
-use crate::arch::PAGE_BYTES;
 use crate::descriptor::OnDisk;
 use crate::process::Processes;
 use crate::storage::Storage;
-use crate::tracee::Mapping;
+use crate::tracee::{Mapping, page_bytes};
 use crate::world::World;
 
 /// Handles an mmap(2) of a file with `MAP_SHARED`.
@@ -60,7 +59,7 @@ pub(super) fn allow_writes(processes: &Processes, storage: &mut Storage, call: &
 /// Handles msync(2), which is an fdatasync of those bytes of files that are mapped there.
 pub(super) fn sync(storage: &mut Storage, call: &mut Call, memory: Buffer, flags: i32) -> CallResult {
     let waits = flags & !libc::MS_INVALIDATE == libc::MS_SYNC;
-    if !waits || !memory.start.address().is_multiple_of(PAGE_BYTES) {
+    if !waits || !memory.start.address().is_multiple_of(page_bytes()) {
         return Ok(Outcome::Pass);
     }
 
@@ -98,5 +97,5 @@ fn open_parts(disk: &mut SimulatedDisk, mappings: &[Mapping]) -> Vec<Part> {
 
 fn pages_of(memory: Buffer) -> Range<u64> {
     let start = memory.start.address();
-    start..start.saturating_add((memory.length as u64).div_ceil(PAGE_BYTES).saturating_mul(PAGE_BYTES))
+    start..start.saturating_add((memory.length as u64).div_ceil(page_bytes()).saturating_mul(page_bytes()))
 }

@@ -9,10 +9,11 @@ use nix::libc;
 use super::arguments::Timeout;
 use super::{Call, CallError, CallResult, Outcome};
 use crate::abi::{Fd, Pointer, SignalSet};
-use crate::arch::{EpollEvent, quick_poll};
+use crate::arch::EpollEvent;
 use crate::descriptor::{Epoll, Interest, Kind, events};
 use crate::scheduler::Scheduler;
 use crate::time::Deadline;
+use crate::tracee::quick_poll;
 use crate::wait::{OnSignal, Source, Wait};
 use crate::world::World;
 

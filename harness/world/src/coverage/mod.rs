@@ -16,9 +16,10 @@ use nix::libc;
 use object::{Object, ObjectSection, ObjectSymbol};
 use rustc_hash::FxHashSet;
 
-use crate::arch::{BREAKPOINT, CallRegisters};
+use crate::arch::BREAKPOINT;
 use crate::halt::Halt;
 use crate::process::{Process, ProcessId, Processes, ThreadId};
+use crate::tracee::CallRegisters;
 use functions::Elf;
 
 /// The bytes that a tracer writes at once.
@@ -70,7 +71,8 @@ struct ProgramFile {
 struct Function {
     /// Its place in the code.
     offset: usize,
-    first_byte: u8,
+    /// The code that its breakpoint replaces.
+    first_bytes: [u8; BREAKPOINT.len()],
     name: String,
     entered: Option<Duration>,
 }
@@ -160,7 +162,7 @@ impl Coverage {
         let Ok(index) = functions.binary_search_by_key(&offset, |function| function.offset) else { return Ok(false) };
         functions[index].entered.get_or_insert(now.unwrap_or_default());
         *is_server |= now > loaded.since.map(|since| since + LIFE_OF_TOOL);
-        code[offset] = functions[index].first_byte;
+        code[offset..][..BREAKPOINT.len()].copy_from_slice(&functions[index].first_bytes);
 
         let offset = offset.min(code.len() - WORD);
         let word = usize::from_ne_bytes(*code[offset..].first_chunk().expect("the code has a word"));
@@ -229,16 +231,17 @@ impl Program {
 
         for (address, name) in functions::of(&elf).range(start..start.checked_add(code.len() as u64)?) {
             let offset = (address - start) as usize;
-            let first_byte = std::mem::replace(&mut code[offset], BREAKPOINT);
+            let Some(place) = code[offset..].first_chunk_mut() else { continue };
+            let first_bytes = std::mem::replace(place, BREAKPOINT);
 
             // The program's own breakpoints have to reach it.
-            if first_byte != BREAKPOINT {
+            if first_bytes != BREAKPOINT {
                 let name = match String::from_utf8_lossy(name) {
                     _ if name.is_empty() => format!("{address:#x}"),
                     text if names.insert(*name) => text.into(),
                     text => format!("{text} at {address:#x}"),
                 };
-                functions.push(Function { offset, first_byte, name, entered: None });
+                functions.push(Function { offset, first_bytes, name, entered: None });
             }
         }
         Some(Program { file, entry: elf.entry(), start, code, functions, is_server: false })

@@ -20,7 +20,7 @@ pub(crate) struct Epoll {
     items: FxHashMap<Key, Item>,
     /// The items that have changed since they were last seen without an event, oldest first.
     marked: VecDeque<Key>,
-    /// Whether it was waited on by code that can make [quick polls](crate::arch::quick_poll); none before the first wait.
+    /// Whether it was waited on by code that can make [quick polls](crate::tracee::quick_poll); none before the first wait.
     has_quick_polls: Option<bool>,
 }
 

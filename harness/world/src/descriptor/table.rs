@@ -123,7 +123,7 @@ impl Table {
         readers
     }
 
-    /// Returns true if the filter must not answer [quick polls](crate::arch::quick_poll) now. `is_stale` says that
+    /// Returns true if the filter must not answer [quick polls](crate::tracee::quick_poll) now. `is_stale` says that
     /// changes of streams have not been marked yet.
     pub(crate) fn must_see_polls(&self, is_stale: bool, readiness: impl Fn(&Description) -> u32) -> bool {
         let epolls = self.epolls.borrow();

@@ -5,10 +5,11 @@ use std::fs::File;
 use rand::RngExt;
 
 use super::content;
-use crate::arch::{PAGE_BYTES, processor_info};
+use crate::arch::processor_info;
 use crate::calls::Call;
 use crate::machine::{FREE_MEMORY_BYTES, MEMORY_BYTES, Machines};
 use crate::time::ClockKind;
+use crate::tracee::page_bytes;
 
 /// The counters of `/proc/vmstat` that programs read most.
 const PAGING: [&str; 7] = ["pgpgin", "pgpgout", "pswpin", "pswpout", "pgfault", "pgmajfault", "oom_kill"];
@@ -41,7 +42,7 @@ pub(super) fn file_of_machine(machines: &mut Machines, call: &Call, path: &str, 
         "/proc/sys/fs/aio-nr" | "/proc/sys/kernel/pty/nr" => "0\n".to_owned(),
         "/proc/vmstat" => {
             let counters = PAGING.map(|name| format!("{name} 0\n")).concat();
-            format!("nr_free_pages {}\n{counters}", FREE_MEMORY_BYTES / PAGE_BYTES)
+            format!("nr_free_pages {}\n{counters}", FREE_MEMORY_BYTES / page_bytes())
         }
         "/proc/diskstats" => format!(" 254       0 vda{}\n", " 0".repeat(17)),
         "/proc/partitions" => "major minor  #blocks  name\n\n 254        0  134217728 vda\n".to_owned(),

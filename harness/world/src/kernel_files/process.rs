@@ -11,11 +11,11 @@ use crate::abi::bytes_of;
 use crate::calls::Call;
 use crate::process::Process;
 use crate::scheduler::ThreadState;
-use crate::tracee::{addresses_of, vdso};
+use crate::tracee::{addresses_of, page_bytes};
 use crate::world::World;
 
 /// The memory that every process claims to use, in pages.
-const RESIDENT_PAGES: u64 = 4_096;
+const RESIDENT_BYTES: u64 = 16 << 20;
 
 /// The files and folders of a process that the kernel fills as it should.
 const STEADY: [&str; 14] = [
@@ -74,14 +74,14 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
         [name, ..] if STEADY.contains(name) => return None,
         ["maps"] => return mappings(owner?.0),
         ["auxv"] => return Some(bytes_of(&owner?.0.image().auxiliary).to_vec()),
-        ["statm"] => format!("{} {RESIDENT_PAGES} 0 0 0 0 0\n", 4 * RESIDENT_PAGES),
+        ["statm"] => format!("{} {} 0 0 0 0 0\n", 4 * RESIDENT_BYTES / page_bytes(), RESIDENT_BYTES / page_bytes()),
         ["cgroup"] => "0::/\n".to_owned(),
         ["mounts"] => MOUNTS.to_owned(),
         ["mountinfo"] => MOUNT_INFO.to_owned(),
         ["io"] => TRANSFERS.map(|name| format!("{name}: 0\n")).concat(),
         ["fdinfo", _] => descriptor_info(&content(real)),
         ["smaps"] => usage_of_mappings(&String::from_utf8_lossy(&mappings(owner?.0)?)),
-        ["smaps_rollup"] => format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_PAGES)),
+        ["smaps_rollup"] => format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_BYTES)),
         ["oom_score" | "oom_adj" | "wchan"] => "0\n".to_owned(),
         ["cpuset"] => "/\n".to_owned(),
         _ => String::new(),
@@ -107,8 +107,8 @@ fn stat(real: &str, state: Option<&str>, started: Duration, used: Duration) -> O
             FIRST => write!(text, " {}", &state.unwrap_or(state_of_unknown(field))[..1]),
             14 => write!(text, " {}", used.as_millis() / 10),
             22 => write!(text, " {}", started.as_millis() / 10),
-            23 => write!(text, " {}", 4 * RESIDENT_PAGES * 4_096),
-            24 => write!(text, " {RESIDENT_PAGES}"),
+            23 => write!(text, " {}", 4 * RESIDENT_BYTES),
+            24 => write!(text, " {}", RESIDENT_BYTES / page_bytes()),
             _ if STEADY_FIELDS.contains(&number) => write!(text, " {field}"),
             _ => write!(text, " 0"),
         };
@@ -128,7 +128,7 @@ fn status(real: &str, state: Option<&str>, processors: u32) -> String {
             "TracerPid" => writeln!(text, "{name}:\t0"),
             "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => writeln!(text, "{name}:\t0"),
             "VmSwap" | "VmPin" => writeln!(text, "{name}:\t       0 kB"),
-            _ if value.ends_with(" kB") && name != "VmLck" => writeln!(text, "{name}:\t{:8} kB", 4 * RESIDENT_PAGES),
+            _ if value.ends_with(" kB") && name != "VmLck" => writeln!(text, "{name}:\t{:8} kB", RESIDENT_BYTES >> 10),
             _ => writeln!(text, "{name}:{value}"),
         };
     }
@@ -145,7 +145,7 @@ fn descriptor_info(real: &str) -> String {
 fn mappings(process: &Process) -> Option<Vec<u8>> {
     let real = std::fs::read(format!("/proc/{}/maps", process.pid())).ok()?;
     let pages = process.image().pages();
-    let object = pages.start + vdso::OBJECT as u64;
+    let object = pages.start + page_bytes();
 
     // The kernel pads a line to this width before its name.
     let line_of = |addresses: Range<u64>, rights: &str, name: &str| {
@@ -196,9 +196,9 @@ impl Unnamed<'_> {
     }
 }
 
-/// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many pages resident.
-fn usage(pages: u64) -> String {
-    let used = ["Rss", "Pss", "Private_Dirty", "Referenced", "Anonymous"].map(|name| (name, 4 * pages));
+/// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many bytes resident.
+fn usage(bytes: u64) -> String {
+    let used = ["Rss", "Pss", "Private_Dirty", "Referenced", "Anonymous"].map(|name| (name, bytes >> 10));
     let unused =
         ["Shared_Clean", "Shared_Dirty", "Private_Clean", "AnonHugePages", "Swap", "Locked"].map(|name| (name, 0));
     used.into_iter().chain(unused).map(|(name, size)| format!("{name}: {size:>12} kB\n")).collect()
@@ -209,7 +209,7 @@ fn usage_of_mappings(maps: &str) -> String {
     let describe = |line: &str| {
         let addresses = addresses_of(line)?;
         let bytes = addresses.end - addresses.start;
-        Some(format!("{line}\nSize: {:>12} kB\n{}", bytes >> 10, usage(1)))
+        Some(format!("{line}\nSize: {:>12} kB\n{}", bytes >> 10, usage(page_bytes())))
     };
     maps.lines().filter_map(describe).collect()
 }

@@ -11,12 +11,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::{Monitor, NamespaceId, Process, ProcessId, Processes, Thread, ThreadId};
-use crate::arch::CallRegisters;
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::scheduler::Scheduler;
-use crate::tracee::{self, Image, Stop, Tracee};
+use crate::tracee::{self, CallRegisters, Image, Stop, Tracee};
 use crate::wait::Source;
 
 /// The ticks of real time for which a world that ends waits for its processes.

@@ -1,4 +1,4 @@
-//! Keeps the action of a program for SIGSEGV, although `cpuid` and `rdtsc` raise that signal here.
+//! Keeps the action of a program for SIGSEGV, although instructions such as `rdtsc` raise that signal here.
 //!
 //! If a thread faults while it blocks or ignores the signal, the kernel unblocks that and resets its action, before any
 //! tracer is told (`force_sig_info_to_task` in kernel/signal.c). Threads of libraries often block all signals, and the

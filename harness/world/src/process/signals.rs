@@ -6,11 +6,11 @@ use syscalls::Sysno;
 
 use super::{Death, ProcessId, Processes, Thread, ThreadId};
 use crate::abi::{SignalInfo, SignalSet, TimerSignal};
-use crate::arch::CallRegisters;
+use crate::arch::restart;
 use crate::calls::Call;
 use crate::halt::Halt;
 use crate::scheduler::{Scheduler, ThreadState};
-use crate::tracee::{Status, signal_bit};
+use crate::tracee::{CallRegisters, Status, signal_bit};
 use crate::wait::{OnSignal, Source, Wait};
 
 /// The signals that do nothing without a handler.
@@ -57,17 +57,18 @@ impl Thread {
 
     /// Ends the wait of its call for a signal. The kernel decides at the delivery whether the call is made again.
     pub(crate) fn interrupt(&mut self, call: &Call, wait: Wait) -> Result<(), Halt> {
-        let code = if wait.on_signal == OnSignal::Restart { ERESTARTSYS } else { ERESTARTNOHAND };
-        self.interrupted = Some(self.registers().with_result(-code));
-
         if wait.mask.is_null() {
-            return call.answer(-i64::from(libc::EINTR));
+            call.answer(-i64::from(libc::EINTR))?;
+        } else {
+            // This call changes the mask until the handler returns, as the waiting one would have, and ends at once.
+            let [_, _, c, d, e, f] = self.registers().arguments();
+            let arguments = [wait.mask.address(), size_of::<SignalSet>() as u64, c, d, e, f];
+            self.tracee().set_registers(&self.registers().with_call(Sysno::rt_sigsuspend, arguments))?;
         }
 
-        // This call changes the mask until the handler returns, as the waiting one would have, and ends at once.
-        let [_, _, c, d, e, f] = self.registers().arguments();
-        let arguments = [wait.mask.address(), size_of::<SignalSet>() as u64, c, d, e, f];
-        self.tracee().set_registers(&self.registers().with_call(Sysno::rt_sigsuspend, arguments))
+        let code = if wait.on_signal == OnSignal::Restart { ERESTARTSYS } else { ERESTARTNOHAND };
+        self.interrupted = Some(restart::prepare(self.tracee(), self.registers(), code)?);
+        Ok(())
     }
 
     /// Returns true if a signal has ended the wait of its last call, and is not delivered yet.

@@ -6,12 +6,11 @@ use syscalls::Sysno;
 
 use super::ProcessId;
 use crate::abi::{Pointer, SignalSet};
-use crate::arch::spin::Cycle;
-use crate::arch::{CallRegisters, Registers};
 use crate::calls::CallState;
 use crate::halt::Halt;
 use crate::scheduler::Pace;
-use crate::tracee::Tracee;
+use crate::tracee::spin::Cycle;
+use crate::tracee::{CallRegisters, Registers, Tracee};
 
 pub(crate) struct Thread {
     tracee: Tracee,
@@ -38,6 +37,8 @@ pub(crate) struct Thread {
     pub wishes: Wishes,
     /// The number of the busy loops for which its program has got breakpoints, or needs none.
     pub known_loops: usize,
+    /// Set if one of those has stopped it, and it has not gone on since.
+    pub is_at_breakpoint: bool,
 
     /// Set until it was seen without a pending signal.
     pub(super) may_have_signal: bool,
@@ -88,6 +89,7 @@ impl Thread {
             cpu_time: Duration::ZERO,
             wishes: Wishes::default(),
             known_loops: 0,
+            is_at_breakpoint: false,
             may_have_signal: false,
             wait_mask: Pointer::NULL,
             interrupted: None,

@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 
 use super::devices::Devices;
 use crate::abi::Timespec;
-use crate::arch::PAGE_BYTES;
+use crate::calls::attributes::BLOCK_BYTES;
 use crate::halt::Halt;
 use crate::process::NamespaceId;
 use crate::time;
@@ -54,8 +54,9 @@ impl Inode {
 
     /// Notes that so many bytes get blocks.
     pub(crate) fn fill(&self, bytes: u64) {
-        let whole_pages = bytes.div_ceil(PAGE_BYTES).saturating_mul(PAGE_BYTES);
-        self.filled.set(self.filled.get().map(|filled| filled.saturating_add(whole_pages)));
+        let block = BLOCK_BYTES.cast_unsigned();
+        let whole_blocks = bytes.div_ceil(block).saturating_mul(block);
+        self.filled.set(self.filled.get().map(|filled| filled.saturating_add(whole_blocks)));
     }
 }
 

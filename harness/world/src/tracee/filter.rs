@@ -5,8 +5,9 @@ use std::mem::offset_of;
 use nix::libc;
 use syscalls::Sysno;
 
+use super::quick_poll;
 use crate::abi::SockFilter;
-use crate::arch::{self, ARCHITECTURE, quick_poll};
+use crate::arch::{self, ARCHITECTURE};
 
 /// The calls that never wait, and whose results depend on nothing but earlier calls and the machine's files. One that
 /// programs poll does not belong here, since a thread keeps its turn in all of these.

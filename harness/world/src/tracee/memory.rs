@@ -10,10 +10,17 @@ use nix::libc;
 
 use super::Tracee;
 use crate::abi::{Buffer, Plain, Pointer, Room, bytes_of};
-use crate::arch::PAGE_BYTES;
 
 /// The most buffers of one call (`UIO_MAXIOV`).
 const MAX_BUFFERS: u64 = 1024;
+
+/// The size of every page is a multiple of this.
+pub(crate) const SMALLEST_PAGE_BYTES: u64 = 4_096;
+
+/// Returns the size of a page. On arm64, each kernel is built for one of 4, 16 and 64 KiB.
+pub(crate) fn page_bytes() -> u64 {
+    rustix::param::page_size() as u64
+}
 
 impl Tracee {
     /// Copies between memory of this process and buffers of the thread, by process_vm_readv(2) or its twin.
@@ -128,5 +135,5 @@ impl Tracee {
 }
 
 fn rest_of_page(address: u64) -> usize {
-    (PAGE_BYTES - address % PAGE_BYTES) as usize
+    (SMALLEST_PAGE_BYTES - address % SMALLEST_PAGE_BYTES) as usize
 }

@@ -5,6 +5,9 @@ mod mappings;
 mod memory;
 mod processor;
 mod program;
+pub(crate) mod quick_poll;
+pub(crate) mod spin;
+pub(crate) mod stepping;
 pub(crate) mod vdso;
 mod watchdog;
 
@@ -15,6 +18,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
+use grudge_linux::registers;
+pub(crate) use grudge_linux::registers::{CallRegisters, Registers};
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::Pid;
@@ -22,8 +27,9 @@ use nix::unistd::Pid;
 use crate::abi::{PeekSignals, SignalInfo};
 use crate::halt::Halt;
 pub(crate) use mappings::{Mapping, addresses_of};
+pub(crate) use memory::{SMALLEST_PAGE_BYTES, page_bytes};
 pub(crate) use processor::Processor;
-pub(crate) use program::{Image, spawn};
+pub(crate) use program::{Image, Injector, spawn};
 pub(crate) use watchdog::{Stuck, Ticker, Watchdog};
 
 /// The options of all tracees. With the last, the kernel kills them when the world ends in whichever way.
@@ -34,6 +40,9 @@ const OPTIONS: i32 = libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACEEXEC
     | libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_EXITKILL;
+
+/// What the world does when a request of ptrace(2) fails.
+pub(crate) const CONTROL: &str = "control a thread (ptrace)";
 
 /// A traced thread, by its id for the world's own process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +82,14 @@ impl Stop {
     }
 }
 
+/// What an instruction that the world executes for a thread has asked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Emulated {
+    /// The kind of the processor, or the rate of its counter.
+    Identity,
+    Counter,
+}
+
 /// Waits for the next stop of one tracee, or of any. Returns none if a tick of the [`Ticker`] has come first.
 pub(crate) fn next_stop(of: Option<Tracee>) -> Result<Option<(Tracee, Stop)>, Halt> {
     let mut status = 0;
@@ -94,7 +111,7 @@ impl Tracee {
     pub(crate) unsafe fn request(self, request: u32, address: usize, data: usize) -> Result<i64, Halt> {
         // SAFETY: the caller vouches for the arguments. The C library's wrapper treats some requests differently.
         let result = unsafe { libc::syscall(libc::SYS_ptrace, request, self.0.as_raw(), address, data) };
-        Errno::result(result).map_err(Halt::at("control a thread (ptrace)"))
+        Errno::result(result).map_err(Halt::at(CONTROL))
     }
 
     /// Makes a request that fills a value.
@@ -109,6 +126,19 @@ impl Tracee {
             self.request(request, address, value.as_mut_ptr() as usize)?;
             Ok(value.assume_init())
         }
+    }
+
+    pub(crate) fn registers(self) -> Result<Registers, Halt> {
+        registers::read(self.0).map_err(Halt::at(CONTROL))
+    }
+
+    pub(crate) fn set_registers(self, registers: &Registers) -> Result<(), Halt> {
+        registers::write(self.0, registers).map_err(Halt::at(CONTROL))
+    }
+
+    /// Returns the result of the call that it has just made.
+    pub(crate) fn result(self) -> Result<i64, Halt> {
+        registers::read_result(self.0).map_err(Halt::at(CONTROL))
     }
 
     /// Lets it run until its next stop, with a signal unless that is 0.

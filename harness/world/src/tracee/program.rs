@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use grudge_linux::registers::CALL_INSTRUCTION;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -14,9 +15,9 @@ use rustix::process::{PidfdGetfdFlags, pidfd_getfd};
 use syscalls::Sysno;
 
 use super::vdso::{self, Vdso};
-use super::{Stop, Tracee, filter};
+use super::{CallRegisters, Registers, Stop, Tracee, filter};
 use crate::abi::{AuxiliaryEntry, Pointer, Sigaction, SockFprog};
-use crate::arch::{self, CALL, CallRegisters, Registers};
+use crate::arch;
 use crate::halt::Halt;
 
 /// The limit of open files with which a program begins. A higher one would cost a stop for each number in programs that
@@ -100,23 +101,20 @@ impl Image {
         let vdso = Vdso::create(copy).map_err(Halt::at("share memory with a program"))?;
 
         let rights = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
-        let pages = injector.call(Sysno::mmap, [0, vdso::LENGTH as u64, rights, libc::MAP_SHARED as u64, file, 0])?;
+        let pages = injector.call(Sysno::mmap, [0, vdso::length(), rights, libc::MAP_SHARED as u64, file, 0])?;
         injector.call(Sysno::close, [file, 0, 0, 0, 0, 0])?;
 
-        if traps_cpuid {
-            let (call, arguments) = arch::TRAP_CPUID;
-            injector.call(call, arguments)?;
-        }
+        arch::prepare_program(&injector, traps_cpuid)?;
         if is_first {
-            injector.install_filter(pages + vdso::SPARE as u64)?;
+            injector.install_filter(pages + vdso::spare())?;
         }
         injector.end()?;
 
         for AuxiliaryEntry { key, value } in &mut auxiliary {
             match *key {
-                libc::AT_SYSINFO_EHDR => *value = pages + vdso::OBJECT as u64,
+                libc::AT_SYSINFO_EHDR => *value = pages + vdso::object(),
                 libc::AT_RANDOM => tracee.write(Pointer::new(*value), &random).map_err(Halt::at(WRITE_STACK))?,
-                _ => {}
+                _ => *value &= !arch::hidden_features(*key),
             }
         }
         tracee.write_array(Pointer::new(start), &auxiliary).map_err(Halt::at(WRITE_STACK))?;
@@ -125,13 +123,13 @@ impl Image {
 
     /// Returns the addresses of the world's pages.
     pub(crate) fn pages(&self) -> Range<u64> {
-        self.pages..self.pages + vdso::LENGTH as u64
+        self.pages..self.pages + vdso::length()
     }
 
     /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
     pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: Sigaction) -> Result<(), Halt> {
         let registers = tracee.registers()?;
-        let spare = self.pages + vdso::SPARE as u64;
+        let spare = self.pages + vdso::spare();
         tracee.write(Pointer::new(spare), &action).map_err(Halt::at("write the action for a signal"))?;
 
         // The program's own code may lie in shared memory that even a tracer cannot write.
@@ -167,8 +165,8 @@ fn auxiliary_vector(tracee: Tracee, stack: u64) -> Result<(u64, Vec<AuxiliaryEnt
 }
 
 /// Lets a thread make calls of the world's choice, in the place of its next instruction.
-struct Injector {
-    tracee: Tracee,
+pub(crate) struct Injector {
+    pub tracee: Tracee,
     registers: Registers,
     instruction: usize,
     signal_mask: u64,
@@ -182,11 +180,11 @@ impl Injector {
 
         // SAFETY: the request reads one word.
         let instruction = unsafe { tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.instruction() as usize) }?;
-        tracee.write_code(registers.instruction(), CALL)?;
+        tracee.write_code(registers.instruction(), CALL_INSTRUCTION)?;
         Ok(Injector { tracee, registers, instruction, signal_mask })
     }
 
-    fn call(&self, call: Sysno, arguments: [u64; 6]) -> Result<u64, Halt> {
+    pub(crate) fn call(&self, call: Sysno, arguments: [u64; 6]) -> Result<u64, Halt> {
         self.tracee.set_registers(&self.registers.with_next_call(call, arguments))?;
 
         // The call stops at its beginning and at its end. A trap behind it would change the program's own SIGTRAP.

@@ -13,18 +13,21 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
 use nix::unistd::ftruncate;
 use object::elf;
 
+use super::{SMALLEST_PAGE_BYTES, page_bytes};
 use crate::abi::elf::{Dynamic, Header, Segment, Symbol, Version};
 use crate::abi::{Plain, bytes_of};
-use crate::arch::vdso::{FUNCTIONS, MACHINE, VERSION, code};
+use crate::arch::vdso::{FUNCTIONS, MACHINE, VERSION};
 
-/// The length of the mapping.
-pub(super) const LENGTH: usize = 0x2000;
-/// The offset of room for the world's own use.
-pub(super) const SPARE: usize = 0x100;
-/// The offset of the shared object.
-pub(crate) const OBJECT: usize = 0x1000;
-/// The offset of the code in that.
+/// The room for the times, which ends where the second page begins. The shared object there has as much.
+pub(crate) const ROOM: usize = SMALLEST_PAGE_BYTES as usize;
+/// The offset behind the times at which the rest of their room is for the world's own use.
+const SPARE: usize = 0x100;
+/// The offset of the code in the shared object.
 pub(crate) const CODE: usize = 0x800;
+
+/// The clocks that are answered without a system call, and those of them that are the wall clock, with a bit for each id.
+pub(crate) const CLOCKS: u32 = 0x8f3;
+pub(crate) const WALL_CLOCKS: u32 = 0x821;
 
 /// The nanoseconds by which a reading moves the clocks. It stands for the computing since the last one, too. Runtimes such as
 /// .NET enlarge a loop until it takes more than a microsecond, and would never stop if no time passed.
@@ -33,7 +36,7 @@ const STEP: u64 = 1_250;
 const READINGS: u64 = 200;
 const FURTHER_READINGS: u64 = 61;
 
-/// The beginning of the first page, in nanoseconds.
+/// What the functions read, in nanoseconds.
 #[repr(C)]
 pub(crate) struct Times {
     pub monotonic: AtomicU64,
@@ -55,9 +58,44 @@ const DEFINITIONS: usize = 0x600;
 
 const OBJECT_NAME: &str = "linux-vdso.so.1";
 
+unsafe extern "C" {
+    /// The offsets of the functions and of the end, followed by the functions. Each processor has [its own](crate::arch::vdso).
+    static grudge_vdso_code: u8;
+}
+
+/// Returns the code, and the offsets of its functions.
+fn code() -> (&'static [u8], [u16; FUNCTIONS.len()]) {
+    // SAFETY: the assembly begins with this table, and is as long as its last entry says.
+    unsafe {
+        let start = &raw const grudge_vdso_code;
+        let [offsets @ .., end] = start.cast::<[u16; FUNCTIONS.len() + 1]>().read_unaligned();
+        (std::slice::from_raw_parts(start, end.into()), offsets)
+    }
+}
+
+/// Returns the length of the mapping.
+pub(super) fn length() -> u64 {
+    2 * page_bytes()
+}
+
+/// Returns the offset of the shared object in the mapping.
+pub(super) fn object() -> u64 {
+    page_bytes()
+}
+
+/// Returns the offset of the times.
+fn times() -> usize {
+    object() as usize - ROOM
+}
+
+/// Returns the offset of room for the world's own use.
+pub(super) fn spare() -> u64 {
+    (times() + SPARE) as u64
+}
+
 /// Builds the smallest shared object in which the C libraries, Go and rustix find functions (elf(5)).
 fn shared_object() -> Vec<u8> {
-    let mut object = vec![0; LENGTH - OBJECT];
+    let mut object = vec![0; ROOM];
     let (code, offsets) = code();
     put(&mut object, CODE, code);
 
@@ -83,13 +121,15 @@ fn shared_object() -> Vec<u8> {
     put(&mut object, NAMES, &names);
 
     // One bucket, whose chain leads through all symbols.
-    put::<u32>(&mut object, HASH, &[1, 5, 1, 0, 2, 3, 4, 0]);
+    let count = symbols.len() as u32;
+    let hash: Vec<u32> = [1, count, 1, 0].into_iter().chain(2..count).chain([0]).collect();
+    put(&mut object, HASH, &hash);
 
     // The versions: that of the object itself, and the one of all symbols.
     let own = version(1, OBJECT_NAME, own_name);
     let own = Version { flags: elf::VER_FLG_BASE.0, next: size_of::<Version>() as u32, ..own };
     put(&mut object, DEFINITIONS, &[own, version(2, VERSION, version_name)]);
-    put::<u16>(&mut object, VERSIONS, &[0, 2, 2, 2, 2]);
+    put(&mut object, VERSIONS + size_of::<u16>(), &FUNCTIONS.map(|_| 2_u16));
 
     let dynamic = [
         (elf::DT_HASH, HASH),
@@ -107,7 +147,7 @@ fn shared_object() -> Vec<u8> {
     put(&mut object, DYNAMIC, &dynamic);
 
     let segments = [
-        segment(elf::PT_LOAD, elf::PF_R | elf::PF_X, 0, object.len(), 0x1000),
+        segment(elf::PT_LOAD, elf::PF_R | elf::PF_X, 0, object.len(), SMALLEST_PAGE_BYTES),
         segment(elf::PT_DYNAMIC, elf::PF_R, DYNAMIC, size_of_val(&dynamic), 8),
     ];
     put(&mut object, 0, &[header(segments.len())]);
@@ -180,15 +220,17 @@ pub(crate) struct Vdso {
 impl Vdso {
     /// Fills an empty file in memory, and maps it.
     pub(super) fn create(file: OwnedFd) -> nix::Result<Vdso> {
-        ftruncate(&file, LENGTH as i64)?;
-        nix::sys::uio::pwrite(&file, &shared_object(), OBJECT as i64)?;
+        ftruncate(&file, length().cast_signed())?;
+        nix::sys::uio::pwrite(&file, &shared_object(), object().cast_signed())?;
 
-        let length = NonZeroUsize::new(OBJECT).expect("it is a page");
+        let length = NonZeroUsize::new(page_bytes() as usize).expect("it is a page");
         // SAFETY: this is a new mapping of a file that is long enough.
         let pages = unsafe {
             mmap(None, length, ProtFlags::PROT_READ | ProtFlags::PROT_WRITE, MapFlags::MAP_SHARED, &file, 0)
         }?;
-        Ok(Vdso { times: pages.cast(), _file: file })
+
+        // SAFETY: they lie in that page.
+        Ok(Vdso { times: unsafe { pages.byte_add(times()) }.cast(), _file: file })
     }
 
     fn times(&self) -> &Times {
@@ -230,6 +272,6 @@ impl Vdso {
 impl Drop for Vdso {
     fn drop(&mut self) {
         // SAFETY: nothing refers to the page any more.
-        let _ = unsafe { munmap(self.times.cast(), OBJECT) };
+        let _ = unsafe { munmap(self.times.byte_sub(times()).cast(), page_bytes() as usize) };
     }
 }

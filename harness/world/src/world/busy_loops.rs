@@ -1,4 +1,4 @@
-//! Loops without a system call that are no [cycle](crate::arch::spin), such as those that count their rounds.
+//! Loops without a system call that are no [cycle](crate::tracee::spin), such as those that count their rounds.
 //!
 //! To interrupt one at a real moment would leave a trace in its count, so it halts the world. The
 //! [record](crate::Record::computation) then names one of its instructions. A second world is the same up to that time, and from
@@ -15,11 +15,11 @@ use grudge_linux::simulation::{BusyLoop, Computation};
 use nix::libc;
 
 use super::World;
-use crate::arch::stepping::{self, Instruction};
-use crate::arch::{CallRegisters, debug_registers, spin};
+use crate::arch::debug_registers;
 use crate::halt::Halt;
 use crate::process::ThreadId;
-use crate::tracee::Tracee;
+use crate::tracee::stepping::{self, Instruction};
+use crate::tracee::{CallRegisters, Stop, Tracee, spin};
 
 /// The samples of a loop, the instructions of each, and the real time for which the thread runs freely between two.
 const SAMPLES: usize = 32;
@@ -79,6 +79,22 @@ impl World {
         debug_registers::set_breakpoints(tracee, own.map(|it| it.address))
     }
 
+    /// Lets the running thread get past the breakpoint at which it has given way, if it has. Returns a stop that comes instead.
+    pub(super) fn leave_busy_loop_breakpoint(&mut self, id: ThreadId) -> Result<Option<Stop>, Halt> {
+        if !std::mem::take(&mut self.processes.thread_mut(id).is_at_breakpoint) {
+            return Ok(None);
+        }
+
+        loop {
+            match debug_registers::leave_breakpoint(self.processes.thread(id).tracee())? {
+                // Other runs of this seed may lack these stops.
+                Some(stop) if self.pass_breakpoint(id, stop)? => {}
+                Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
+                other => return Ok(other),
+            }
+        }
+    }
+
     /// Returns true if a thread has given way for so long without a call that it seems to wait for nobody.
     pub(super) fn has_outlasted_breakpoints(&self, id: ThreadId) -> bool {
         self.processes.thread(id).pace().slept_in_loop() > self.real.spin_limit
@@ -87,7 +103,7 @@ impl World {
     /// Returns true if a thread that is about to get SIGTRAP has come to one of those breakpoints.
     pub(super) fn is_in_busy_loop(&self, id: ThreadId) -> Result<bool, Halt> {
         let thread = self.processes.thread(id);
-        Ok(thread.known_loops > 0 && debug_registers::is_at_breakpoint(thread.tracee())?)
+        Ok(thread.known_loops > 0 && thread.tracee().signal_info()?.head.code == libc::TRAP_HWBKPT)
     }
 }
 
@@ -102,8 +118,7 @@ fn repeated_instructions(tracee: Tracee) -> Result<BTreeSet<u64>, Halt> {
             repeated.insert(address);
         }
 
-        // A step could leave the thread trapping after each instruction.
-        if Instruction::at(tracee, address) == Instruction::UsesFlags || stepping::step(tracee)?.is_some() {
+        if Instruction::at(tracee, address) == Instruction::Delicate || stepping::step(tracee)?.is_some() {
             break;
         }
     }

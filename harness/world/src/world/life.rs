@@ -10,14 +10,13 @@ use rand::RngExt;
 use syscalls::Sysno;
 
 use super::World;
-use crate::arch::CallRegisters;
 use crate::descriptor::Table;
 use crate::halt::Halt;
 use crate::machine::MachineId;
 use crate::process::{Death, ProcessId, ThreadId};
 use crate::scheduler::ThreadState;
 use crate::time::ClockKind;
-use crate::tracee::{self, Image, Stop, Tracee};
+use crate::tracee::{self, CallRegisters, Image, Stop, Tracee};
 use crate::wait::Source;
 
 impl World {

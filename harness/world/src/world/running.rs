@@ -7,14 +7,14 @@ use nix::libc;
 use syscalls::Sysno;
 
 use super::World;
-use crate::arch::spin::{self, Arrival};
-use crate::arch::{self, CallRegisters, quick_poll, stepping};
+use crate::arch;
 use crate::halt::Halt;
 use crate::process::{Spin, ThreadId};
 use crate::scheduler::spin_sleep;
 use crate::time::ClockKind;
 use crate::timers::Expired;
-use crate::tracee::{self, Stop, Stuck, Tracee, Watchdog};
+use crate::tracee::spin::{self, Arrival};
+use crate::tracee::{self, CallRegisters, Stop, Stuck, Tracee, Watchdog, quick_poll, stepping};
 
 /// The function that lets a thread run on, with a signal unless that is 0.
 type Resume = fn(Tracee, i32) -> Result<(), Halt>;
@@ -28,8 +28,8 @@ impl World {
 
         // The signal of a timer of CPU time comes within the computation that follows, or else at the next stop.
         let mut expired = self.timers.look_at_cpu_time(&self.processes, id);
-        let mut arrival = None;
-        if !expired.is_empty() && signal == 0 && self.is_before_computation(id)? {
+        let mut arrival = self.leave_busy_loop_breakpoint(id)?.map(Arrival::At);
+        if arrival.is_none() && !expired.is_empty() && signal == 0 && self.is_before_computation(id)? {
             arrival = self.step_into_computation(id)?.map(Arrival::At);
             if arrival.is_none() {
                 self.interrupt_computation(id, std::mem::take(&mut expired));

@@ -6,12 +6,11 @@
 use nix::libc;
 
 use super::World;
-use crate::arch::CallRegisters;
-use crate::arch::stepping::{self, Instruction};
 use crate::halt::Halt;
 use crate::process::ThreadId;
 use crate::timers::{Effect, Expired, Setting, TimerId};
-use crate::tracee::{Stop, signal_bit};
+use crate::tracee::stepping::{self, Instruction};
+use crate::tracee::{CallRegisters, Stop, signal_bit};
 
 /// A bound on those steps. Each takes about as much real time as a system call.
 const MAX_STEPS: u32 = 2_000;
@@ -85,7 +84,7 @@ impl World {
                 // The clocks are set anew at the delivery, which must not happen in the middle of a reading.
                 let address = tracee.registers()?.instruction();
                 let instruction = Instruction::at(tracee, address);
-                let is_telling = matches!(instruction, Instruction::UsesFlags | Instruction::EntersKernel);
+                let is_telling = matches!(instruction, Instruction::Delicate | Instruction::EntersKernel);
                 if is_telling || steps == 0 && !clock_code.contains(&address) {
                     return Ok(None);
                 }

@@ -5,14 +5,14 @@ use std::time::Duration;
 use nix::libc;
 
 use super::{World, calibration};
-use crate::arch::{self, CallRegisters, Emulated};
+use crate::arch;
 use crate::calls::{self, Call, CallError, Outcome};
 use crate::halt::Halt;
 use crate::limitations::Treatment;
 use crate::process::{Delivery, ThreadId};
 use crate::scheduler::{CALL_TIME, ThreadState, Turn};
 use crate::time::ClockKind;
-use crate::tracee::Stop;
+use crate::tracee::{CallRegisters, Emulated, Stop};
 use crate::wait::Wait;
 
 /// How a thread goes on from a stop for a signal.
@@ -243,6 +243,7 @@ impl World {
     /// A thread that has many signals or emulated instructions without a call seems to poll, such as by `rdtsc`.
     fn handle_signal(&mut self, id: ThreadId, signal: i32) -> Result<Option<Continuation>, Halt> {
         if signal == libc::SIGTRAP && self.is_in_busy_loop(id)? {
+            self.processes.thread_mut(id).is_at_breakpoint = true;
             self.spend(id, CALL_TIME);
             return Ok(Some(Continuation { signal: 0, sleep: self.processes.thread_mut(id).pace_mut().note_round() }));
         }

@@ -14,6 +14,7 @@ use crate::calls::{Call, CallError, CallResult, Outcome, Subject};
 use crate::calls::{descriptors, links, named_pipes, opening, polling, processes, signals};
 use crate::time::ClockKind;
 use crate::timers::{IntervalTimer, Setting};
+use crate::tracee::{CallRegisters, Registers};
 use crate::world::World;
 
 /// fstatat(2), whose name differs between architectures.
@@ -27,6 +28,11 @@ pub(crate) const UNSEEN: &[Sysno] = {
     use Sysno::*;
     &[getpgrp, arch_prctl, chmod, chown, lchown, pipe]
 };
+
+/// Turns a [quick poll](crate::tracee::quick_poll) into a call that does the same, and that the filter does not answer.
+pub(crate) fn as_visible_poll(poll: Registers) -> Registers {
+    poll.with_call(Sysno::epoll_wait, poll.arguments())
+}
 
 /// Evaluates a call that the common table does not have.
 pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {

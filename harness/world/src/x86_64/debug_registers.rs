@@ -7,7 +7,7 @@ use std::mem::offset_of;
 use nix::libc;
 
 use crate::halt::Halt;
-use crate::tracee::Tracee;
+use crate::tracee::{Stop, Tracee};
 
 /// The registers for addresses, and the one that has two bits to enable each of them.
 const ADDRESSES: usize = 4;
@@ -24,9 +24,10 @@ pub(crate) fn set_breakpoints(tracee: Tracee, addresses: impl Iterator<Item = u6
     write(tracee, CONTROL, enabled)
 }
 
-/// Returns true if one of them has raised the SIGTRAP that a thread is about to get. The kernel lets it pass the next time.
-pub(crate) fn is_at_breakpoint(tracee: Tracee) -> Result<bool, Halt> {
-    Ok(tracee.signal_info()?.head.code == libc::TRAP_HWBKPT)
+/// Lets a thread that one of them has stopped get past it. Returns another stop to which it comes instead. Here the kernel
+/// does all that is needed.
+pub(crate) fn leave_breakpoint(_: Tracee) -> Result<Option<Stop>, Halt> {
+    Ok(None)
 }
 
 fn write(tracee: Tracee, register: usize, value: u64) -> Result<(), Halt> {

@@ -9,14 +9,11 @@ use grudge_linux::mutex::lock;
 use nix::libc;
 use syscalls::Sysno;
 
-use super::Registers;
-use crate::tracee::Tracee;
+use crate::halt::Halt;
+use crate::tracee::{Emulated, Injector, Registers, Tracee};
 
 /// The option of arch_prctl(2) that allows or forbids `cpuid`.
 const ARCH_SET_CPUID: u64 = 0x1012;
-
-/// The call that makes `cpuid` fault, until the next program is executed.
-pub(crate) const TRAP_CPUID: (Sysno, [u64; 6]) = (Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0]);
 
 /// The instruction `cpuid`.
 pub(super) const CPUID: [u8; 2] = [0x0f, 0xa2];
@@ -29,6 +26,19 @@ const CYCLES: u128 = 2;
 pub fn can_trap_cpuid() -> bool {
     // Allowing the instruction changes nothing. The kernel refuses even that if it cannot forbid it.
     allow_cpuid(true)
+}
+
+/// Makes `cpuid` fault in a program that is about to begin, if that can be done.
+pub(crate) fn prepare_program(program: &Injector, traps_cpuid: bool) -> Result<(), Halt> {
+    if traps_cpuid {
+        program.call(Sysno::arch_prctl, [ARCH_SET_CPUID, 0, 0, 0, 0, 0])?;
+    }
+    Ok(())
+}
+
+/// Returns the bits that programs must not see in an entry of their auxiliary vector. Here they ask `cpuid` instead.
+pub(crate) fn hidden_features(_key: u64) -> u64 {
+    0
 }
 
 /// Allows or forbids `cpuid` to the calling thread. Returns false if the kernel refuses.
@@ -63,13 +73,6 @@ impl CounterRead {
     pub(super) fn length(self) -> u64 {
         if self == CounterRead::Plain { 2 } else { 3 }
     }
-}
-
-/// What an instruction has asked for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Emulated {
-    Identity,
-    Counter,
 }
 
 /// Executes the instruction at which a thread with these registers has faulted, if it is one of these.

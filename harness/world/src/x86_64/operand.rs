@@ -2,7 +2,7 @@
 //!
 //! Whatever else a thread writes comes from its registers.
 
-use super::Registers;
+use crate::tracee::Registers;
 
 /// The most bytes of an instruction.
 pub(super) const MAX_INSTRUCTION_BYTES: usize = 15;
@@ -18,7 +18,7 @@ pub(super) fn without_prefixes(code: &[u8]) -> &[u8] {
 }
 
 /// Returns the address of that operand, if the instruction with this code has one.
-pub(super) fn changed_by(code: &[u8], registers: &Registers) -> Option<u64> {
+pub(crate) fn changed_by(code: &[u8], registers: &Registers) -> Option<u64> {
     let rest = without_prefixes(code);
     let prefixes = &code[..code.len() - rest.len()];
     let rex = prefixes.last().filter(|last| *last & 0xf0 == 0x40).copied().unwrap_or(0);

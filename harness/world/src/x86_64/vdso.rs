@@ -5,14 +5,13 @@ use std::mem::offset_of;
 
 use syscalls::Sysno;
 
-use crate::tracee::vdso::{CODE, OBJECT, Times};
+use crate::tracee::vdso::{CLOCKS, CODE, ROOM, Times, WALL_CLOCKS};
 
 pub(crate) const MACHINE: u16 = nix::libc::EM_X86_64;
 
 /// The version of all functions.
 pub(crate) const VERSION: &str = "LINUX_2.6";
 
-// The masks have a bit for each id of a clock: those that are answered here, and those of them that are the wall clock.
 global_asm!(
     ".pushsection .rodata",
     ".globl grudge_vdso_code",
@@ -27,7 +26,7 @@ global_asm!(
     "    sub r8, {code}",
     "    cmp edi, 11",
     "    ja 3f",
-    "    mov ecx, 0x8f3",
+    "    mov ecx, {clocks}",
     "    bt ecx, edi",
     "    jnc 3f",
     "    mov rax, [r8 + {used}]",
@@ -35,7 +34,7 @@ global_asm!(
     "    cmp rax, [r8 + {limit}]",
     "    ja 3f",
     "    mov [r8 + {used}], rax",
-    "    mov ecx, 0x821",
+    "    mov ecx, {wall_clocks}",
     "    bt ecx, edi",
     "    jnc 2f",
     "    add r8, {wall}",
@@ -93,7 +92,9 @@ global_asm!(
     "3:  ret",
     ".Lgrudge_end:",
     ".popsection",
-    code = const OBJECT + CODE,
+    code = const ROOM + CODE,
+    clocks = const CLOCKS,
+    wall_clocks = const WALL_CLOCKS,
     wall = const offset_of!(Times, wall),
     used = const offset_of!(Times, used),
     step = const offset_of!(Times, step),
@@ -103,18 +104,3 @@ global_asm!(
 
 /// The functions, in the order of the table at the beginning of the code.
 pub(crate) const FUNCTIONS: [&str; 4] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getcpu"];
-
-unsafe extern "C" {
-    /// The offsets of the functions and of the end, followed by the functions.
-    static grudge_vdso_code: u8;
-}
-
-/// Returns the code, and the offsets of its functions.
-pub(crate) fn code() -> (&'static [u8], [u16; 4]) {
-    // SAFETY: the assembly above begins with this table, and is as long as its last entry says.
-    unsafe {
-        let start = &raw const grudge_vdso_code;
-        let [offsets @ .., end] = start.cast::<[u16; 5]>().read_unaligned();
-        (std::slice::from_raw_parts(start, end.into()), offsets)
-    }
-}

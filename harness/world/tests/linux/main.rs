@@ -1,5 +1,5 @@
 //! Runs small programs in a world: those of `probes.py` must see what they see on Linux itself, and others must end it.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(target_os = "linux")]
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -88,7 +88,7 @@ macro_rules! probes {
 probes! {
     tcp_orderly_end, tcp_reset, tcp_connect, tcp_bind, tcp_back_pressure, udp, udp_disconnect, socket_tables, epoll,
     pipes, filling_streams, sender_of_a_burst, wait_for_all, lost_socket, passed_socket, signals, children, stopped_child,
-    semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory, restore_flags,
+    semaphore_under_two_names, inotify, timers, threads, spin_lock, count_in_memory,
     signals_beside_a_computation, poll_of_go, files, open_beneath, numbers_of_sockets_and_pipes,
     wait_for_all_beside_credentials, interrupted_wait_for_all, reset_during_wait_for_all, statx_beside_stat,
     counter_beside_a_blocked_fault, files_without_a_name, sendfile_between_files, copy_of_a_range,
@@ -109,6 +109,28 @@ fn all_of_a_long_write_comes_from_its_sender() {
 }
 
 #[test]
+#[cfg(target_arch = "aarch64")]
+fn a_count_by_exclusive_stores_is_no_spin() {
+    compare_with_linux("count_by_exclusive_stores");
+}
+
+#[test]
+#[cfg(target_arch = "aarch64")]
+fn no_program_learns_of_the_registers_for_random_numbers() {
+    let program = "
+import ctypes
+print(ctypes.CDLL(None).getauxval(26) >> 16 & 1, 'rng' in open('/proc/cpuinfo').read().split())";
+    assert_eq!(simulate(0, &["-c", program]).expect("it runs").text, "0 False\n");
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_program_that_restores_its_flags_notices_no_step() {
+    compare_with_linux("restore_flags");
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
 fn a_count_in_the_upper_half_of_a_vector_is_no_spin() {
     if is_x86_feature_detected!("avx") {
         compare_with_linux("count_in_upper_half_of_vector");
@@ -299,11 +321,12 @@ socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)";
 #[test]
 fn a_short_sleep_ends_on_time() {
     let program = "
-import ctypes, time
+import ctypes, sys, time
 began = time.monotonic()
-for _ in range(100): ctypes.CDLL(None).syscall(35, (ctypes.c_long * 2)(0, 100_000), None)
+for _ in range(100): ctypes.CDLL(None).syscall(int(sys.argv[1]), (ctypes.c_long * 2)(0, 100_000), None)
 print(round(time.monotonic() - began, 2))";
-    assert_eq!(simulate(1, &["-c", program]).expect("it runs").text, "0.02\n");
+    let nanosleep = nix::libc::SYS_nanosleep.to_string();
+    assert_eq!(simulate(1, &["-c", program, &nanosleep]).expect("it runs").text, "0.02\n");
 }
 
 #[test]

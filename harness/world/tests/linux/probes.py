@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import fcntl
+import itertools
 import mmap
 import os
 import select
@@ -15,6 +16,8 @@ import threading
 import time
 
 ALL_EVENTS = select.POLLIN | select.POLLOUT | select.POLLRDHUP
+
+IS_ARM64 = os.uname().machine == "aarch64"
 
 
 def show(label, action):
@@ -521,31 +524,56 @@ def spin_lock():
     waiter.join()
 
 
-def function(hexadecimal, *types):
-    """Returns a function with this machine code, at a low address."""
-    below_2_gib = 0x40
-    code = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE | below_2_gib, mmap.PROT_READ | mmap.PROT_WRITE | mmap.PROT_EXEC)
-    code.write(bytes.fromhex(hexadecimal))
+LOW_ADDRESSES = itertools.count(0x7000_0000, 1 << 16)
 
-    called = ctypes.CFUNCTYPE(ctypes.c_int, *types)(ctypes.addressof(ctypes.c_char.from_buffer(code)))
-    called.code = code
-    return called
+
+def function(*types, x86_64=None, arm64=None):
+    """Returns a function with the machine code for this processor, at a low address."""
+    code = bytes.fromhex(arm64 if IS_ARM64 else x86_64)
+    libc = ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+
+    wish = ctypes.c_void_p(next(LOW_ADDRESSES))
+    address = libc.mmap(wish, len(code), mmap.PROT_WRITE, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, ctypes.c_long(0))
+    ctypes.memmove(address, code, len(code))
+    libc.mprotect(ctypes.c_void_p(address), len(code), mmap.PROT_READ | mmap.PROT_EXEC)
+    return ctypes.CFUNCTYPE(ctypes.c_int, *types)(address)
 
 
 def count_in_memory():
     """Counts in ways that leave the general registers and the flags as they are."""
-    # lock sub qword [rdi], 4096; jnz to that; ret
-    count_down = function("f048812f00100000 75f6 c3", ctypes.c_void_p)
+    count_down = function(
+        ctypes.c_void_p,
+        # lock sub qword [rdi], 4096; jnz to that; ret
+        x86_64="f048812f00100000 75f6 c3",
+        # mov x1, -4096; stadd x1, [x0]; ldrb w2, [x0, 7]; cbz w2, to the second; ret
+        arm64="e1ff8192 1f0021f8 021c4039 c2ffff34 c0035fd6",
+    )
     left = ctypes.c_long(4096 * 40_000_000)
     count_down(ctypes.byref(left))
     print(left.value)
 
-    # movsd xmm0, [rdi]; addsd xmm0, [rdi + 8]; movsd [rdi], xmm0; ucomisd xmm0, [rdi + 16]; xorps xmm0, xmm0;
-    # twelve times pause; jb to the first; ret
-    count_up = function("f20f1007 f20f584708 f20f1107 660f2e4710 0f57c0" + 12 * "f390" + "72d1 c3", ctypes.c_void_p)
-    numbers = (ctypes.c_double * 3)(0, 1, 1_000_000)
+    count_up = function(
+        ctypes.c_void_p,
+        # movsd xmm0, [rdi]; addsd xmm0, [rdi + 8]; movsd [rdi], xmm0; ucomisd xmm0, [rdi + 16]; xorps xmm0, xmm0;
+        # twelve times pause; jb to the first; ret
+        x86_64="f20f1007 f20f584708 f20f1107 660f2e4710 0f57c0" + 12 * "f390" + "72d1 c3",
+        # ldr d0, [x0]; ldr d1, [x0, 8]; fadd d0, d0, d1; str d0, [x0]; ldr d1, [x0, 16]; fcmp d0, d1; movi d0, 0;
+        # b.lo to the first; ret
+        arm64="000040fd 010440fd 0028611e 000000fd 010840fd 0020611e 00e4002f 23ffff54 c0035fd6",
+    )
+    numbers = (ctypes.c_double * 3)(0, 1, 30_000_000 if IS_ARM64 else 1_000_000)
     count_up(numbers)
     print(numbers[0])
+
+
+def count_by_exclusive_stores():
+    """Such a store fails after every single step, so that the loop would seem to be a cycle."""
+    # ldxr x1, [x0]; sub x1, x1, 1; stxr w2, x1, [x0]; cbnz w2, to the first; cbnz x1, to the first; ret
+    count_down = function(ctypes.c_void_p, arm64="017c5fc8 210400d1 017c02c8 a2ffff35 81ffffb5 c0035fd6")
+    left = ctypes.c_long(20_000_000)
+    count_down(ctypes.byref(left))
+    print(left.value)
 
 
 def count_in_upper_half_of_vector():
@@ -553,14 +581,14 @@ def count_in_upper_half_of_vector():
     # vcmpnlepd ymm3, ymm0, ymm2; vptest ymm3, ymm3; jz to its first; vzeroupper; ret
     loop = "c5fd58c1" + 12 * "f390" + "c5fdc2da06 c4e27d17db 74d8"
     steps_and_limits = (ctypes.c_double * 8)(0, 0, 0, 1, 1, 1, 1, 1_000_000)
-    function("c5fc77 c5fd100f c5fd105720" + loop + "c5f877 c3", ctypes.c_void_p)(steps_and_limits)
+    function(ctypes.c_void_p, x86_64="c5fc77 c5fd100f c5fd105720" + loop + "c5f877 c3")(steps_and_limits)
     print("done")
 
 
 def restore_flags():
     """Spends nearly all its time just before a `popf`, as Java does in the calls of its runtime."""
     # pushf; fifty times pause; popf; dec edi; jnz to the first; ret
-    function("9c" + 50 * "f390" + "9d ffcf 7596 c3", ctypes.c_int)(300_000)
+    function(ctypes.c_int, x86_64="9c" + 50 * "f390" + "9d ffcf 7596 c3")(300_000)
     print("done")
 
 
@@ -577,7 +605,8 @@ def signals_beside_a_computation():
 
 
 def counter_beside_a_blocked_fault():
-    read_counter = function("0f31 c3")  # rdtsc; ret
+    # rdtsc; ret. Or: mrs x1, cntfrq_el0; mrs x1, cntvct_el0; ret
+    read_counter = function(x86_64="0f31 c3", arm64="01e03bd5 41e03bd5 c0035fd6")
     signal.signal(signal.SIGSEGV, lambda *_: print("caught"))
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGSEGV])
     read_counter()
@@ -593,10 +622,17 @@ def counter_beside_a_blocked_fault():
 
 def poll_of_go():
     """Polls as Go's scheduler does: for 128 events, by an instruction at a low address."""
-    # xor r10, r10; xor r8, r8; xor r9, r9; mov eax, 281; syscall; ret
-    epoll_pwait = function("4d31d2 4d31c0 4d31c9 b819010000 0f05 c3", ctypes.c_int, ctypes.c_char_p, ctypes.c_int)
+    epoll_pwait = function(
+        ctypes.c_int,
+        ctypes.c_char_p,
+        ctypes.c_int,
+        # xor r10, r10; xor r8, r8; xor r9, r9; mov eax, 281; syscall; ret
+        x86_64="4d31d2 4d31c0 4d31c9 b819010000 0f05 c3",
+        # mov x3, 0; mov x4, 0; mov x5, 0; mov x8, 22; svc 0; ret
+        arm64="030080d2 040080d2 050080d2 c80280d2 010000d4 c0035fd6",
+    )
 
-    instance, found = select.epoll(), ctypes.create_string_buffer(12 * 128)
+    instance, found = select.epoll(), ctypes.create_string_buffer(16 * 128)
     counter, (reading, writing), (client, server) = os.eventfd(0), os.pipe(), pair()
     for descriptor in counter, reading, server:
         instance.register(descriptor, select.EPOLLIN | select.EPOLLET)
@@ -669,11 +705,11 @@ def copy_of_a_range():
 
 
 def statx_beside_stat():
-    statx, current_folder, without_sync, basic = 332, -100, 0x4000, 0x7FF
+    current_folder, without_sync, basic = -100, 0x4000, 0x7FF
     os.write(os.open("a", os.O_CREAT | os.O_WRONLY), b"abc")
     for path in (b"a", b"/dev/null"):
         found, known = ctypes.create_string_buffer(256), os.stat(path)
-        print(ctypes.CDLL(None).syscall(statx, current_folder, path, without_sync, basic, found))
+        print(ctypes.CDLL(None).syscall(NUMBERS["statx"], current_folder, path, without_sync, basic, found))
 
         print(struct.unpack_from("IIIH", found, 16), struct.unpack_from("II", found, 128))
         print(struct.unpack_from("QQ", found, 32) == (known.st_ino, known.st_size))
@@ -695,22 +731,28 @@ def open_beneath():
         print(errno.errorcode[ctypes.get_errno()] if opened < 0 else os.listdir())
 
 
-# The calls that the C library does not make in this form, with their numbers on x86-64.
-NUMBERS = {
+# The calls that the C library does not make in this form, with their numbers.
+OF_X86_64 = {
     "open": 2, "stat": 4, "lstat": 6, "poll": 7, "select": 23, "alarm": 37, "sendmsg": 46, "rename": 82, "mkdir": 83,
     "rmdir": 84, "creat": 85, "link": 86, "unlink": 87, "symlink": 88, "readlink": 89, "utime": 132, "futex": 202,
     "epoll_wait": 232, "utimes": 235, "mkdirat": 258, "futimesat": 261, "unlinkat": 263, "renameat": 264, "linkat": 265,
     "symlinkat": 266, "readlinkat": 267, "pselect6": 270, "ppoll": 271, "epoll_pwait": 281, "eventfd": 284,
-    "preadv": 295, "pwritev": 296, "recvmmsg": 299, "sendmmsg": 307,
+    "preadv": 295, "pwritev": 296, "recvmmsg": 299, "sendmmsg": 307, "statx": 332,
 }  # fmt: skip
+OF_ARM64 = {
+    "epoll_pwait": 22, "mkdirat": 34, "unlinkat": 35, "symlinkat": 36, "linkat": 37, "renameat": 38, "preadv": 69,
+    "pwritev": 70, "pselect6": 72, "ppoll": 73, "readlinkat": 78, "futex": 98, "sendmsg": 211, "recvmmsg": 243,
+    "sendmmsg": 269, "statx": 291,
+}  # fmt: skip
+NUMBERS = OF_ARM64 if IS_ARM64 else OF_X86_64
 
 
 def call(name, *arguments):
-    """Makes a system call, prints its result, and returns that."""
+    """Makes a system call, prints its result, and returns that. The C library stands in for one that arm64 lacks."""
     libc = ctypes.CDLL(None, use_errno=True)
     words = [ctypes.c_long(it) if isinstance(it, int) else it for it in arguments]
 
-    result = libc.syscall(NUMBERS[name], *words)
+    result = libc.syscall(NUMBERS[name], *words) if name in NUMBERS else libc[name](*words)
     print(name, errno.errorcode[ctypes.get_errno()] if result < 0 else result)
     return result
 
@@ -742,13 +784,13 @@ def forms_of_transfers():
 
 
 def forms_of_waits():
-    counter = call("eventfd", 0)
+    counter = call("eventfd", 0, 0)
     instance = select.epoll()
     instance.register(counter, select.EPOLLIN)
 
     for _ in ("not ready", "ready"):
         entry = memory("ihh", counter, select.POLLIN, 0)
-        event = memory("=IQ", 0, 0)
+        event = memory("16x")
         call("poll", entry, 1, 1)
         call("ppoll", entry, 1, memory("qq", 0, 1000), 0, 8)
         call("select", counter + 1, memory("Q", 1 << counter), 0, 0, memory("qq", 0, 1000))
@@ -1073,16 +1115,26 @@ def flags_of_a_passed_file():
 
 
 def wait_on_the_counter():
-    # rdtsc; cmp byte [rdi], 0; je back; xor eax, eax; ret
-    wait = function("0f31 803f00 74f9 31c0 c3", ctypes.c_void_p)
+    wait = function(
+        ctypes.c_void_p,
+        # rdtsc; cmp byte [rdi], 0; je back; xor eax, eax; ret
+        x86_64="0f31 803f00 74f9 31c0 c3",
+        # mrs x1, cntvct_el0; ldrb w1, [x0]; cbz w1, back; mov x0, 0; ret
+        arm64="41e03bd5 01004039 c1ffff34 000080d2 c0035fd6",
+    )
     flag = memory("B", 0)
     threading.Timer(0.01, flag.__setitem__, [0, 1]).start()
     print(wait(flag))
 
 
 def trap_in_a_spin():
-    # cmp byte [rdi], 0; je back; xor eax, eax; ret
-    wait = function("803f00 74fb 31c0 c3", ctypes.c_void_p)
+    wait = function(
+        ctypes.c_void_p,
+        # cmp byte [rdi], 0; je back; xor eax, eax; ret
+        x86_64="803f00 74fb 31c0 c3",
+        # ldrb w1, [x0]; cbz w1, back; mov x0, 0; ret
+        arm64="01004039 e1ffff34 000080d2 c0035fd6",
+    )
     flag = memory("B", 0)
     spinner = threading.Thread(target=wait, args=[flag])
     spinner.start()

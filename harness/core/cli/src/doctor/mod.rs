@@ -48,10 +48,12 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
         #[cfg(not(feature = "hosts"))]
         Some(_) => Err(Failure::left_out("SSH", "hosts")),
         None => {
+            // The other checks enter a sandbox.
+            let snapshots = trunks::examine();
+
             let mut checks = examine();
             checks.insert(checks.len() - 1, CapabilityCheck { capability: "simulation".into(), state: simulation() });
-            checks
-                .insert(checks.len() - 1, CapabilityCheck { capability: "snapshots".into(), state: trunks::examine() });
+            checks.insert(checks.len() - 1, CapabilityCheck { capability: "snapshots".into(), state: snapshots });
             checks.insert(checks.len() - 1, CapabilityCheck { capability: "conda".into(), state: conda() });
             show(args.json, &checks, &checks, || render(&checks))
         }
@@ -60,7 +62,7 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
 
 /// Tries whether programs can be simulated.
 fn simulation() -> CapabilityState {
-    #[cfg(all(feature = "programs", target_arch = "x86_64"))]
+    #[cfg(feature = "programs")]
     if let Ok(state) = std::thread::spawn(programs::supervisor::examine).join() {
         return state;
     }

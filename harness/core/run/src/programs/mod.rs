@@ -25,7 +25,7 @@ mod inputs;
 pub mod order;
 mod progress;
 mod study;
-#[cfg(all(feature = "programs", target_arch = "x86_64"))]
+#[cfg(feature = "programs")]
 pub mod supervisor;
 pub mod trunks;
 
@@ -73,14 +73,18 @@ const REPORT: &str = "report.json";
 /// The name of the check that fails if the world has.
 pub const CHECK: &str = "simulation";
 
+/// The instruction whose result no seed fixes on a machine that lacks some traps, with the reason.
+const UNTRAPPED: &str = if cfg!(target_arch = "aarch64") {
+    "the counter `cntvct_el0`, which Linux can hide only since 6.12"
+} else {
+    "`rdrand`, which cannot be hidden on this processor"
+};
+
 /// Interval between two looks at the supervisor.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Returns the failure of a build or a processor that cannot simulate programs, if this is one.
+/// Returns the failure of a build that cannot simulate programs, if this is one.
 pub fn check_built() -> Result<(), Failure> {
-    if !cfg!(target_arch = "x86_64") {
-        return Err(Failure::BadArguments("programs can be simulated on x86-64 only; use `grudge test`".to_owned()));
-    }
     if cfg!(feature = "programs") { Ok(()) } else { Err(Failure::left_out("the simulation of programs", "programs")) }
 }
 
@@ -345,8 +349,10 @@ fn first_difference(recorded: Option<&WorldRecord>, report: &Report) -> Option<S
 
 fn other_reason(record: &WorldRecord) -> String {
     let suspect = match record.traps_cpuid {
-        true => "a program may read something of the real machine, or find what the first run has left there",
-        false => "a program may use `rdrand`, which cannot be hidden on this processor",
+        true => {
+            "a program may read something of the real machine, or find what the first run has left there".to_owned()
+        }
+        false => format!("a program may use {UNTRAPPED}"),
     };
     format!("their files are the same, so {suspect}")
 }

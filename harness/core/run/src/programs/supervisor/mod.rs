@@ -240,7 +240,12 @@ fn processor() -> String {
         let mut fields = info.lines().filter_map(|line| line.split_once(':'));
         fields.find(|(key, _)| key.trim() == name).map_or("?", |(_, value)| value.trim())
     };
-    format!("{} (family {}, model {})", field("model name"), field("cpu family"), field("model"))
+
+    if cfg!(target_arch = "aarch64") {
+        format!("arm64 (implementer {}, part {})", field("CPU implementer"), field("CPU part"))
+    } else {
+        format!("{} (family {}, model {})", field("model name"), field("cpu family"), field("model"))
+    }
 }
 
 /// Lists all that a run depends on.
@@ -285,8 +290,7 @@ pub fn examine() -> CapabilityState {
         Ok(Some(End::Exited(status))) if status.success() => {
             CapabilityState::Ok(match grudge_world::can_trap_cpuid() {
                 true => "programs run in deterministic time".to_owned(),
-                false => "programs run in deterministic time, unless they use `rdrand`: `cpuid` cannot be trapped here"
-                    .to_owned(),
+                false => format!("programs run in deterministic time, unless they use {}", super::UNTRAPPED),
             })
         }
         Ok(end) => degraded(format!("a simulated program has failed: {end:?}"), "use `grudge test`, and report this"),

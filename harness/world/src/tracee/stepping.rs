@@ -2,9 +2,9 @@
 
 use nix::libc;
 
-use super::operand::{self, MAX_INSTRUCTION_BYTES};
+use super::{CallRegisters, Stop, Tracee, signal_bit};
+use crate::arch::steps;
 use crate::halt::Halt;
-use crate::tracee::{Stop, Tracee, signal_bit};
 
 /// What a single step over an instruction would do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,25 +12,15 @@ pub(crate) enum Instruction {
     Ordinary,
     /// It raises SIGTRAP by itself.
     Breakpoint,
-    /// It saves or restores the flags. After a step over `popf`, Linux takes the flag for single steps to be the program's own,
-    /// and leaves it set.
-    UsesFlags,
-    /// It is `syscall`, raises another trap, or cannot be read.
+    /// It would work differently, or leave the thread changed.
+    Delicate,
+    /// It makes a system call, raises another trap, or cannot be read.
     EntersKernel,
 }
 
 impl Instruction {
     pub(crate) fn at(tracee: Tracee, address: u64) -> Instruction {
-        Instruction::of(&tracee.read_mapped(address))
-    }
-
-    pub(super) fn of(code: &[u8; MAX_INSTRUCTION_BYTES]) -> Instruction {
-        match operand::without_prefixes(code) {
-            [super::BREAKPOINT, ..] => Instruction::Breakpoint,
-            [0x9c | 0x9d | 0xcf, ..] => Instruction::UsesFlags,
-            [0x0f, 0x05, ..] | [0xcd | 0xf1, ..] | [0, 0, ..] => Instruction::EntersKernel,
-            _ => Instruction::Ordinary,
-        }
+        steps::instruction_of(&tracee.read_mapped(address))
     }
 }
 
@@ -45,7 +35,7 @@ pub(crate) fn can_step(tracee: Tracee) -> Result<bool, Halt> {
 
 /// Returns true if the kernel has yet to make the call at which a thread stands, or may decide to make it again.
 pub(crate) fn is_in_call(tracee: Tracee) -> Result<bool, Halt> {
-    Ok(tracee.registers()?.orig_rax.cast_signed() >= 0)
+    Ok(tracee.registers()?.call_number().cast_signed() >= 0)
 }
 
 /// Unblocks SIGTRAP meanwhile. The kernel would otherwise do so for good, and remove its handler.
@@ -65,8 +55,7 @@ pub(crate) fn step(tracee: Tracee) -> Result<Option<Stop>, Halt> {
 
     let stop = tracee.wait()?;
 
-    // A breakpoint or another thread may raise this signal, too. Linux uses the second code for a step out of a call.
-    let has_stepped = stop == Stop::Signal(libc::SIGTRAP)
-        && matches!(tracee.signal_info()?.head.code, libc::TRAP_TRACE | libc::TRAP_BRKPT);
+    // A breakpoint or another thread may raise this signal, too.
+    let has_stepped = stop == Stop::Signal(libc::SIGTRAP) && steps::is_end_of_step(&tracee.signal_info()?);
     Ok((!has_stepped).then_some(stop))
 }

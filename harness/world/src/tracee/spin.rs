@@ -5,19 +5,18 @@
 //! fixed point of that cycle, so the real moment of the interruption leaves no trace. Any other thread goes on as if
 //! nothing had happened.
 //!
-//! That does not work if the loop counts its rounds, saves the processor's flags or is too long, or if the thread
-//! ignores SIGTRAP or has SIGTRAP or SIGCONT pending. Most such loops need a second world (`world/busy_loops.rs`).
+//! That does not work if the loop counts its rounds, has a [delicate](Instruction::Delicate) instruction or is too long, or if the
+//! thread ignores SIGTRAP or has SIGTRAP or SIGCONT pending. Most such loops need a second world
+//! (`world/busy_loops.rs`).
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use nix::libc;
 
-use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use super::stepping::{self, Instruction};
-use super::{Registers, quick_poll};
-use crate::arch::CallRegisters;
+use super::{CallRegisters, Stop, Tracee, quick_poll};
+use crate::arch::steps::{self, Code, GeneralRegisters};
 use crate::halt::Halt;
-use crate::tracee::{Stop, Tracee};
 
 /// The most instructions of a cycle.
 const MAX_LENGTH: usize = 200;
@@ -25,15 +24,11 @@ const MAX_LENGTH: usize = 200;
 /// The further rounds that must be like the first.
 const ROUNDS: usize = 2;
 
-/// The flags of the processor that tell of the interruption: trap and resume.
-const FLAGS_OF_TRACING: u64 = 1 << 8 | 1 << 16;
-
 /// A thread before one instruction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct State {
     address: u64,
-    /// The flags and the general registers.
-    registers: [u64; 17],
+    registers: GeneralRegisters,
     /// A hash of the registers for vectors and floating-point numbers.
     vectors: u32,
     /// The bytes that the instruction is about to change, if it computes with them.
@@ -135,32 +130,15 @@ fn step(tracee: Tracee, state: &State) -> Result<ControlFlow<Finding, State>, Ha
 }
 
 fn state_of(tracee: Tracee) -> Result<State, Halt> {
-    let all = tracee.registers()?;
-    let Registers { rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15, .. } = all;
-    let flags = all.eflags & !FLAGS_OF_TRACING;
-    let registers = [flags, rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8, r9, r10, r11, r12, r13, r14, r15];
+    let registers = tracee.registers()?;
+    let code: Code = tracee.read_mapped(registers.instruction());
+    let operand = steps::changed_by(&code, &registers).map(|address| tracee.read_mapped(address));
 
-    let code: [u8; MAX_INSTRUCTION_BYTES] = tracee.read_mapped(all.rip);
-    let operand = operand::changed_by(&code, &all).map(|address| tracee.read_mapped(address)).unwrap_or_default();
-
-    let is_telling = Instruction::of(&code) != Instruction::Ordinary;
-    Ok(State { address: all.rip, registers, vectors: hash_of_vectors(tracee)?, operand, is_telling })
-}
-
-fn hash_of_vectors(tracee: Tracee) -> Result<u32, Halt> {
-    // The sets of linux/elf.h: that of `xsave`, and its first part for a processor without that.
-    const EXTENDED: usize = 0x202;
-    const LEGACY: usize = 2;
-    // These bytes tell how the registers were last saved, and not what they hold.
-    const HEADER: std::ops::Range<usize> = 464..576;
-
-    let mut bytes = [0_u8; 4_096];
-    let mut buffer = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
-
-    // SAFETY: the request writes at most the bytes of the buffer, and their number.
-    let mut fetch = |set| unsafe { tracee.request(libc::PTRACE_GETREGSET as _, set, &raw mut buffer as usize) };
-    fetch(EXTENDED).or_else(|_| fetch(LEGACY))?;
-
-    bytes[HEADER].fill(0);
-    Ok(crc32fast::hash(&bytes))
+    Ok(State {
+        address: registers.instruction(),
+        registers: steps::general_registers(&registers),
+        vectors: steps::hash_of_vectors(tracee)?,
+        operand: operand.unwrap_or_default(),
+        is_telling: steps::instruction_of(&code) != Instruction::Ordinary,
+    })
 }

@@ -7,9 +7,9 @@
 
 use syscalls::Sysno;
 
-use super::Registers;
+use super::{CallRegisters, Registers, Tracee};
+use crate::arch;
 use crate::halt::Halt;
-use crate::tracee::Tracee;
 
 /// Such a call is an `epoll_pwait` for so many events, without a time to wait and without a mask of signals
 /// (`runtime/netpoll_epoll.go`).
@@ -22,14 +22,16 @@ pub(crate) const MASK_BYTES: u32 = 8;
 /// Returns true if the instruction of a call lies in a program with a fixed address, as most in Go are. The filter
 /// answers no others, so programs that poll through a shared C library never pay for this.
 pub(crate) fn can_come_from(registers: &Registers) -> bool {
-    registers.rip >> 32 == 0
+    registers.instruction() >> 32 == 0
 }
 
 /// Makes sure that the filter does not answer the call before which a thread stands.
 pub(crate) fn reveal(tracee: Tracee) -> Result<(), Halt> {
     let registers = tracee.registers()?;
-    if registers.orig_rax == Sysno::epoll_pwait.id() as u64 && registers.r10 as u32 == 0 && registers.r8 == 0 {
-        tracee.set_registers(&Registers { orig_rax: Sysno::epoll_wait.id() as u64, ..registers })?;
+    let [_, _, _, time, mask, _] = registers.arguments();
+
+    if registers.call_number() == Sysno::epoll_pwait.id() as u64 && time as u32 == 0 && mask == 0 {
+        tracee.set_registers(&arch::calls::as_visible_poll(registers))?;
     }
     Ok(())
 }
