@@ -12,6 +12,8 @@
 # make book        the manual as a web site with a search, in target/book, with its links checked
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
+# make arm64-test  the tests that touch the kernel, and runs with each fault, on arm64: in emulated guests unless this machine
+#                  is one. As root; PART='clocks raft' runs only these, and PAGES=16k only that guest
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
 # make build       the release binary, target/release/grudge
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
@@ -53,10 +55,7 @@ demo build install package: export GRUDGE_COMMIT := $(shell git describe --alway
 GRUDGE := target/release/grudge
 # Not optimized, and without the features that the demo does not need.
 DEMO_GRUDGE := target/demo/grudge-core
-COMMA := ,
-# Clocks can be changed only on x86-64.
-DEMO_FAULTS := partition,pause,kill$(if $(filter x86_64,$(shell uname -m)),$(COMMA)clock)
-DEMO := test zab --workload lock --faults $(DEMO_FAULTS) --nodes 5 --time 30s
+DEMO := test zab --workload lock --faults partition,pause,kill,clock --nodes 5 --time 30s
 # A seed fixes a simulation, so this bug is caught every time.
 DEMO_BUG := sim harness/planted/zab-snap-memory/test.toml
 
@@ -245,6 +244,10 @@ example: cargo iptables
 
 vm-test: build
 	.ci/vm-test $(GRUDGE)
+
+.PHONY: arm64-test
+arm64-test: cargo
+	.ci/arm64/test $(PART)
 
 test-build: cargo
 	cargo build $(TESTS) --bins --profile test

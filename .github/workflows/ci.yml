@@ -32,6 +32,23 @@ jobs:
           name: times-of-tests
           path: target/nextest/default/junit.xml
 
+  # What touches the kernel, on a real arm64 processor.
+  arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" make arm64-test
+      # The cache is saved by the runner's own user.
+      - if: always()
+        run: sudo chown -R "$USER" target ~/.cargo
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: runs-on-arm64
+          path: target/arm64-test/pages-*
+
   example:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

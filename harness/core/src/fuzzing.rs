@@ -156,12 +156,11 @@ pub fn sample_packets() -> Vec<Vec<u8>> {
 }
 
 /// Finds the functions and the unused space of a vDSO, and moves a function's first instructions there.
-#[cfg(target_arch = "x86_64")]
 pub fn vdso(bytes: &[u8]) {
     let image = clock::vdso::Image { bytes: bytes.to_vec() };
     let room = image.room(64).unwrap_or(bytes.len());
-    for name in ["__vdso_clock_gettime", "__vdso_time"] {
-        if let Ok(at) = image.function(name, 5) {
+    for name in [clock::vdso::FUNCTIONS.clock_gettime, clock::vdso::FUNCTIONS.gettimeofday] {
+        if let Ok(at) = image.function(name, 1) {
             let _moved = clock::prologue::moved(bytes, at, room);
         }
     }
@@ -170,7 +169,6 @@ pub fn vdso(bytes: &[u8]) {
 }
 
 /// Returns the vDSO of this machine.
-#[cfg(target_arch = "x86_64")]
 #[must_use]
 pub fn own_vdso() -> Vec<u8> {
     clock::vdso::Image::own().map(|image| image.bytes).unwrap_or_default()

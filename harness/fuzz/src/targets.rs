@@ -105,7 +105,6 @@ pub const TARGETS: &[Target] = &[
         },
     },
     Target { name: "packets", run: harness::packets, samples: harness::sample_packets },
-    #[cfg(target_arch = "x86_64")]
     Target { name: "vdso", run: harness::vdso, samples: || vec![harness::own_vdso()] },
 ];
 

@@ -64,6 +64,15 @@ pub enum Rule {
     },
 }
 
+impl Rule {
+    /// Returns the number of its system call.
+    pub(crate) fn number(self) -> libc::c_long {
+        match self {
+            Rule::Every(number) | Rule::With { number, .. } => number,
+        }
+    }
+}
+
 /// A system call that was stopped.
 pub struct Call {
     /// The number of the system call.

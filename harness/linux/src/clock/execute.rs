@@ -3,19 +3,23 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::MAX_COARSE_LAG;
+use super::arch::thread_state;
 use super::hook::Hook;
 use super::node_clock::WholeNode;
 use super::offset::{ClockSettings, OffsetFn};
 use super::param_block::{ClockTimes, MONOTONIC_CLOCKS, ParamBlock};
-use super::protocol::{Clock, ClockCommand, ClockRequest, ClockResponse, OffsetStarts, ProcessClocks, ThreadAtChange};
+use super::protocol::{
+    Activity, Clock, ClockCommand, ClockRequest, ClockResponse, OffsetStarts, ProcessClocks, ThreadAtChange,
+};
 use super::raw_clock;
 use super::stop_threads::{self, ProcessToStop, StoppedProcess, on_tracing_thread};
 use super::target::TargetProcess;
 use super::time_out::time_out;
-use super::timed_waits::activity;
+use super::timed_waits::{activity, present_call};
 use super::vdso_mirror::VdsoMirror;
 
 /// Executes a request. A change applies to these nodes, too.
@@ -105,7 +109,11 @@ impl<'a> TargetSet<'a> {
             let stopped = outcomes.next().expect("one for each process")?;
             if target.param_block()?.wall.offset != wall {
                 let pid = target.pid.as_raw();
-                threads.extend(stopped.ids().map(|thread| ThreadAtChange { pid, thread, activity: activity(thread) }));
+                threads.extend(stopped.ids().map(|thread| ThreadAtChange {
+                    pid,
+                    thread,
+                    activity: when_stopped(thread),
+                }));
             }
 
             all.push(stopped);
@@ -190,6 +198,13 @@ impl<'a> TargetSet<'a> {
         drop(stopped);
         (OffsetStarts { wall: moment, monotonic: moment }, longest)
     }
+}
+
+/// Returns what a thread did when this tracer stopped it. On arm64 only its registers still show an interrupted call.
+fn when_stopped(thread: i32) -> Activity {
+    let tid = Pid::from_raw(thread);
+    let interrupted = || thread_state::unfinished_call(tid, &ptrace::getregs(tid).ok()?);
+    activity(thread, present_call(thread).or_else(interrupted))
 }
 
 /// Returns the processes that a thread has started or adopted (proc_tid_children(5)).

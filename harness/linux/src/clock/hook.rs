@@ -1,8 +1,9 @@
 //! The hook for this kernel: the bytes to write into a vDSO, and their offsets.
 
-use super::code::{self, jump};
+use super::arch::code::system_call;
+use super::arch::{FUNCTIONS, prologue};
+use super::code;
 use super::param_block::STRIDE;
-use super::prologue::{self, JUMP};
 use super::vdso::Image;
 
 /// The hook, for a vDSO like that of this process.
@@ -16,7 +17,7 @@ pub(super) struct Hook {
     /// Offset of the byte that selects the parameter block in use.
     pub selector: usize,
     /// Offsets and bytes of the jumps to the code.
-    pub jumps: [(usize, [u8; JUMP]); 3],
+    pub jumps: Vec<(usize, Vec<u8>)>,
     /// Method of reading the original clock.
     pub method: OriginalCall,
 }
@@ -45,29 +46,33 @@ impl Hook {
     /// Builds the hook for this kernel.
     pub(super) fn for_this_kernel() -> Result<Hook, String> {
         let image = Image::own()?;
-        let min_length = JUMP as u64;
-        let original = image.function("__vdso_clock_gettime", min_length)?;
-        let others = [image.function("__vdso_gettimeofday", min_length)?, image.function("__vdso_time", min_length)?];
+        let original = image.function(FUNCTIONS.clock_gettime, 1)?;
         let template = code::template();
 
         // The original's beginning is a few instructions; it is moved again when its final offset is known.
         let tail = |room: usize| prologue::moved(&image.bytes, original, room + template.bytes.len());
         let (method, length) = match tail(0) {
             Some(bytes) => (OriginalCall::MovedPrologue, bytes.len()),
-            None => (OriginalCall::SystemCall, code::system_call().len()),
+            None => (OriginalCall::SystemCall, system_call().len()),
         };
 
         let room = image.room(template.bytes.len() + length)?;
         let mut bytes = template.bytes.to_vec();
         bytes.extend(match method {
             OriginalCall::MovedPrologue => tail(room).expect("it could be moved elsewhere"),
-            OriginalCall::SystemCall => code::system_call(),
+            OriginalCall::SystemCall => system_call(),
         });
 
         // The beginning of each original function is replaced by a jump to its entry in the hook.
-        let to = |from: usize, entry: usize| (from, jump(from, room + entry));
-        let jumps =
-            [to(original, template.clock_gettime), to(others[0], template.gettimeofday), to(others[1], template.time)];
+        let divert = |(name, entry): (&str, usize)| {
+            let at = image.function(name, 1)?;
+            let jump = prologue::diversion(&image.bytes, at, room + entry);
+            image.function(name, jump.len() as u64).map(|_| (at, jump))
+        };
+        let entries =
+            [(FUNCTIONS.clock_gettime, template.clock_gettime), (FUNCTIONS.gettimeofday, template.gettimeofday)];
+        let entries = entries.into_iter().chain(FUNCTIONS.time.zip(template.time));
+        let jumps = entries.map(divert).collect::<Result<_, String>>()?;
         Ok(Hook { pristine: image.bytes, room, code: bytes, selector: room + template.selector, jumps, method })
     }
 
@@ -77,9 +82,9 @@ impl Hook {
         let ours = |at: usize| {
             room.contains(&at) || self.jumps.iter().any(|(jump, bytes)| (*jump..*jump + bytes.len()).contains(&at))
         };
-        let jumps = |(at, jump): &(usize, [u8; JUMP])| {
-            let there = &vdso[*at..*at + JUMP];
-            there == jump || there == &self.pristine[*at..*at + JUMP]
+        let jumps = |(at, jump): &(usize, Vec<u8>)| {
+            let there = &vdso[*at..*at + jump.len()];
+            there == jump || there == &self.pristine[*at..*at + jump.len()]
         };
 
         let changed = vdso.iter().zip(&self.pristine).enumerate().any(|(at, (is, was))| is != was && !ours(at));
@@ -91,6 +96,6 @@ impl Hook {
         let code = &vdso[self.room + 2 * STRIDE..self.room + self.code.len()];
         let ours = &self.code[2 * STRIDE..];
         // The first byte behind the parameter blocks selects one of them.
-        code[1..] == ours[1..] && self.jumps.iter().all(|(at, jump)| vdso[*at..*at + JUMP] == *jump)
+        code[1..] == ours[1..] && self.jumps.iter().all(|(at, jump)| vdso[*at..*at + jump.len()] == **jump)
     }
 }

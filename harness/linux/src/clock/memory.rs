@@ -36,9 +36,10 @@ impl ProcessMemory {
     pub(super) fn upwards(&self, at: u64, max_bytes: usize) -> Vec<u64> {
         let mut bytes = vec![0; max_bytes];
         let mut read = 0;
+        let page = usize::try_from(procfs::page_size()).expect("a page is small");
 
         // A read that ends in a hole fails as a whole or is short; pages that were read before it count.
-        while let Ok(more @ 1..) = self.file.read_at(&mut bytes[read..(read + 4096).min(max_bytes)], at + read as u64) {
+        while let Ok(more @ 1..) = self.file.read_at(&mut bytes[read..(read + page).min(max_bytes)], at + read as u64) {
             read += more;
             if read == max_bytes {
                 break;

@@ -6,7 +6,7 @@
 //! calls the original and adds the offset in its parameters ([`param_block`], [`offset`]). Jumps and parameters are
 //! written ([`target`]) while all threads of all processes concerned are stopped outside the vDSO ([`stop_threads`]),
 //! by a separate process ([`helper`], [`mod@execute`]). The result is measured by running the target's own bytes
-//! ([`vdso_mirror`]).
+//! ([`vdso_mirror`]). All that depends on the processor is in `x86_64/` and `aarch64/`, which have the same items.
 //!
 //! **Clocks.** There are two groups, each with its own offset: the wall clock (`CLOCK_REALTIME`, its coarse twin,
 //! `CLOCK_TAI`, `gettimeofday`, `time`) and the monotonic clock (`CLOCK_MONOTONIC`, its coarse twin,
@@ -38,34 +38,39 @@ pub mod offset;
 mod protocol;
 
 // Only a part of each is used where clocks cannot be changed.
-#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
+#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
 mod memory;
-#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
+#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
 mod param_block;
-#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
+#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
 mod raw_clock;
-#[cfg_attr(not(all(feature = "clocks", target_arch = "x86_64")), allow(dead_code))]
+#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
 mod timed_waits;
 
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod code;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod execute;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod hook;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
-pub mod prologue;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod stop_threads;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod target;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod time_out;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 pub mod vdso;
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 mod vdso_mirror;
 
+#[cfg(feature = "clocks")]
+#[cfg_attr(target_arch = "aarch64", path = "aarch64/mod.rs")]
+#[cfg_attr(target_arch = "x86_64", path = "x86_64/mod.rs")]
+mod arch;
+
+#[cfg(feature = "clocks")]
+pub use arch::prologue;
 pub use helper::{COMMAND, ask, ask_with_nodes, serve};
 pub use node_clock::{NodeClock, WholeNode};
 pub use offset::{ClockSettings, OffsetFn};
@@ -76,7 +81,7 @@ pub use protocol::{
 pub use raw_clock::{monotonic, time_of_day};
 pub use timed_waits::timed_waits;
 
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 use execute::execute;
 
 /// Whether this build can change clocks, on machines that allow it.
@@ -89,25 +94,24 @@ pub const MAX_COARSE_LAG: i64 = 20_000_000;
 ///
 /// # Errors
 /// One sentence with the reason why they cannot be.
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 pub fn method() -> Result<&'static str, String> {
     hook::Hook::for_this_kernel().map(|hook| hook.method.description())
 }
 
-#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
-const UNSUPPORTED: &str =
-    if IS_BUILT { "clock faults are supported on x86-64 only" } else { "this build lacks the feature `clocks`" };
+#[cfg(not(feature = "clocks"))]
+const UNSUPPORTED: &str = "this build lacks the feature `clocks`";
 
 /// Describes how clocks are changed on this machine.
 ///
 /// # Errors
 /// One sentence with the reason why they cannot be.
-#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
+#[cfg(not(feature = "clocks"))]
 pub fn method() -> Result<&'static str, String> {
     Err(UNSUPPORTED.to_owned())
 }
 
-#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
+#[cfg(not(feature = "clocks"))]
 fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
     Err(UNSUPPORTED.to_owned())
 }

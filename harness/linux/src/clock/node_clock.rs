@@ -1,28 +1,26 @@
 //! The clock that all programs of a node share, as those of a real machine do.
 //!
 //! A process that executes a program gets a new vDSO, and with it true time. But each program begins by setting up its
-//! thread-local storage, before it can read a clock. That system call is [stopped](crate::seccomp) until the
-//! program has the parameters of its node. They outlive the node's processes, so a restart continues its clock.
+//! runtime, before it can read a clock. A system call of that is [stopped](crate::seccomp) until the program has the
+//! parameters of its node. They outlive the node's processes, so a restart continues its clock.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use nix::libc;
 use procfs::KernelVersion;
+use procfs::process::Process;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as Gate, OwnedMutexGuard};
 
+#[cfg(feature = "clocks")]
+use super::arch::FIRST_CALLS;
 use super::param_block::{ClockTimes, ParamBlock};
 use super::{MAX_COARSE_LAG, raw_clock};
 use crate::seccomp::{Call, Rule};
 
-/// The system call with which a program begins. Where clocks cannot be changed, no call has this number.
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
-const FIRST_CALL: libc::c_long = libc::SYS_arch_prctl;
-#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
-const FIRST_CALL: libc::c_long = -1;
-/// Its first argument (arch_prctl(2)).
-const ARCH_SET_FS: i32 = 0x1002;
+/// Where clocks cannot be changed, no program needs to be stopped.
+#[cfg(not(feature = "clocks"))]
+const FIRST_CALLS: &[Rule] = &[];
 
 /// The clock of one node. Clones share it.
 #[derive(Clone, Default)]
@@ -42,14 +40,26 @@ pub struct WholeNode {
 
 impl NodeClock {
     /// Returns the calls that [`NodeClock::pass_on`] needs to see. Before Linux 5.5, a stopped call cannot continue.
-    pub fn rule() -> Option<Rule> {
+    pub fn rules() -> &'static [Rule] {
         let can_continue = KernelVersion::current().is_ok_and(|kernel| kernel >= KernelVersion::new(5, 5, 0));
-        can_continue.then_some(Rule::With { number: FIRST_CALL, index: 0, value: ARCH_SET_FS })
+        if can_continue { FIRST_CALLS } else { &[] }
+    }
+
+    /// Returns the only one of [`NodeClock::rules`] on x86-64, as earlier releases did.
+    #[doc(hidden)]
+    pub fn rule() -> Option<Rule> {
+        NodeClock::rules().first().copied()
     }
 
     /// Gives this clock to the caller, if that is a program that begins. It blocks while the clock is being changed.
     pub fn pass_on(&self, call: &Call) {
-        if call.number != FIRST_CALL {
+        if !FIRST_CALLS.iter().any(|rule| rule.number() == call.number) {
+            return;
+        }
+
+        // Some runtimes make the same call later on, or in each new thread. Their process has its clock already.
+        let caller = Process::new(call.thread.cast_signed()).and_then(|process| process.stat());
+        if caller.is_ok_and(|stat| stat.num_threads > 1) {
             return;
         }
 
@@ -93,30 +103,23 @@ impl NodeClock {
 }
 
 /// Installs the hook in a process that waits in its first system call, and so need not be stopped.
-#[cfg(all(feature = "clocks", target_arch = "x86_64"))]
+#[cfg(feature = "clocks")]
 fn install(pid: i32, parameters: &ParamBlock) -> Result<(), String> {
     use std::sync::LazyLock;
 
     use nix::unistd::Pid;
-    use procfs::process::Process;
 
     use super::hook::Hook;
     use super::target::TargetProcess;
 
     static HOOK: LazyLock<Result<Hook, String>> = LazyLock::new(Hook::for_this_kernel);
 
-    // Some runtimes make the same call in each new thread, whose process has its clock already.
-    let stat = Process::new(pid).and_then(|process| process.stat()).map_err(|error| error.to_string())?;
-    if stat.num_threads > 1 {
-        return Ok(());
-    }
-
     // A call that a tracer has interrupted is seen twice, and the program may be running at the second time.
     let target = TargetProcess::new(Pid::from_raw(pid), HOOK.as_ref().map_err(Clone::clone)?)?;
     if target.param_block()? == *parameters { Ok(()) } else { target.set_params(parameters) }
 }
 
-#[cfg(not(all(feature = "clocks", target_arch = "x86_64")))]
+#[cfg(not(feature = "clocks"))]
 fn install(_: i32, _: &ParamBlock) -> Result<(), String> {
     Err(super::UNSUPPORTED.to_owned())
 }

@@ -25,6 +25,7 @@ use nix::sys::ptrace;
 use nix::unistd::{Pid, gettid};
 use procfs::process::{ProcState, Process};
 
+use super::arch::thread_state;
 use super::memory::ProcessMemory;
 use super::protocol::SEE_DOCTOR;
 use crate::resting_thread::{RestingThread, state_of};
@@ -251,7 +252,7 @@ impl TracedThread {
     fn is_inside(&self, ProcessToStop { vdso, memory, .. }: &ProcessToStop<'_>) -> bool {
         let place = match self.stop {
             StopState::Running | StopState::StoppedByUs { .. } => {
-                ptrace::getregs(self.tid).ok().map(|registers| (registers.rip, registers.rsp))
+                ptrace::getregs(self.tid).ok().map(|registers| thread_state::position(&registers))
             }
             StopState::InKernel(resting) | StopState::StoppedByAnother(resting) => {
                 Some((resting.instruction, resting.stack))
@@ -260,18 +261,10 @@ impl TracedThread {
 
         // A thread without a position has ended.
         place.is_some_and(|(instruction, stack)| {
-            vdso.contains(&instruction) || memory.upwards(stack, STACK).windows(3).any(|frame| interrupted(frame, vdso))
+            vdso.contains(&instruction)
+                || thread_state::interrupted_places(&memory.upwards(stack, STACK)).any(|place| vdso.contains(&place))
         })
     }
-}
-
-/// Returns true if these words of a stack are the end of the general registers that the kernel saves for a signal
-/// handler, with a position inside the vDSO: the interrupted instruction, flags of which the second is always set and
-/// the upper ones never, and the segment of a 64-bit program.
-fn interrupted(frame: &[u64], vdso: &Range<u64>) -> bool {
-    const USER_CODE: u64 = 0x33;
-    let [place, flags, segments] = frame else { return false };
-    vdso.contains(place) && flags & 2 != 0 && flags >> 22 == 0 && segments & 0xffff == USER_CODE
 }
 
 /// Reason why a thread cannot be seized.
@@ -347,18 +340,4 @@ fn request(what: libc::c_uint, tid: Pid, signal: libc::c_int) {
 
 fn refused(tid: Pid, error: Errno) -> String {
     format!("no permission to trace thread {tid}: {error}{SEE_DOCTOR}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_signal_frame_is_distinguished_from_other_words() {
-        let vdso = 0x7fff_0000..0x7fff_2000;
-        assert!(interrupted(&[0x7fff_0b00, 0x246, 0x2b_0000_0000_0033], &vdso));
-        assert!(!interrupted(&[0x7fff_2000, 0x246, 0x33], &vdso), "interrupted elsewhere");
-        assert!(!interrupted(&[0x7fff_0b00, 0x7fff_0b00, 0x33], &vdso), "no flags");
-        assert!(!interrupted(&[0x7fff_0b00, 0x246, 0x1234], &vdso), "no segments");
-    }
 }

@@ -49,9 +49,14 @@ impl WaitingCall {
     }
 }
 
-/// Returns what a thread does at the moment.
-pub(super) fn activity(thread: i32) -> Activity {
-    let Some(call) = RestingThread::of(thread).and_then(|resting| resting.call) else { return Activity::Running };
+/// Returns the call in which a thread sleeps.
+pub(super) fn present_call(thread: i32) -> Option<SystemCall> {
+    RestingThread::of(thread)?.call
+}
+
+/// Returns what a thread does that is in this call, or in none.
+pub(super) fn activity(thread: i32, call: Option<SystemCall>) -> Activity {
+    let Some(call) = call else { return Activity::Running };
     let deadline = WaitingCall::of(call).and_then(|call| call.deadline(thread));
     deadline.map_or(Activity::InSystemCall, Activity::WaitingUntil)
 }
@@ -60,7 +65,8 @@ pub(super) fn activity(thread: i32) -> Activity {
 pub fn timed_waits(pid: i32) -> Vec<TimedWait> {
     let entries = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let threads = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    threads.filter_map(|thread| Some(TimedWait { pid, thread, deadline: activity(thread).deadline()? })).collect()
+    let deadline = |thread| activity(thread, present_call(thread)).deadline();
+    threads.filter_map(|thread| Some(TimedWait { pid, thread, deadline: deadline(thread)? })).collect()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use object::read::elf::{ElfFile, ProgramHeader};
 use object::{Endianness, Object, ObjectSymbol};
 use procfs::process::{MMapPath, Process};
 
+pub use super::arch::FUNCTIONS;
 use super::code::ALIGNMENT;
 
 /// Returns the address range of the vDSO of a process.
@@ -18,6 +19,16 @@ pub(super) fn address_range(pid: Pid) -> Result<Range<u64>, String> {
     let (begin, end) =
         vdso.ok_or_else(|| format!("process {pid} has no vDSO, so its clocks cannot be changed"))?.address;
     Ok(begin..end)
+}
+
+/// The names of the vDSO's functions that read a clock.
+pub struct Functions {
+    /// Reads any clock.
+    pub clock_gettime: &'static str,
+    /// Reads the time of day in microseconds.
+    pub gettimeofday: &'static str,
+    /// Reads it in seconds. Without this one, C libraries read the coarse clock.
+    pub time: Option<&'static str>,
 }
 
 /// The vDSO as the kernel maps it: the same bytes into every process.
@@ -80,8 +91,8 @@ mod tests {
     #[test]
     fn this_kernels_functions_and_room_are_found() {
         let image = Image::own().expect("a vDSO");
-        for name in ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"] {
-            let at = image.function(name, 5).unwrap_or_else(|error| panic!("{error}"));
+        for name in [FUNCTIONS.clock_gettime, FUNCTIONS.gettimeofday].into_iter().chain(FUNCTIONS.time) {
+            let at = image.function(name, 4).unwrap_or_else(|error| panic!("{error}"));
             assert!(at > 0, "{name}");
         }
 

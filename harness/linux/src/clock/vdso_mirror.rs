@@ -9,10 +9,11 @@ use nix::libc::{self, c_int, timespec, timeval};
 use nix::sys::mman::{ProtFlags, mprotect};
 use nix::unistd::Pid;
 
+use super::arch::code::make_runnable;
 use super::memory::ProcessMemory;
 use super::protocol::{Clock, Reading};
 use super::raw_clock;
-use super::vdso::{self, Image};
+use super::vdso::{self, FUNCTIONS, Image};
 
 /// Interval between two readings of a strobing clock, which keeps an offset for a millisecond at least.
 const READ_INTERVAL: Duration = Duration::from_micros(200);
@@ -49,7 +50,7 @@ pub(super) struct VdsoMirror<'a> {
     base: u64,
     clock_gettime: unsafe extern "C" fn(c_int, *mut timespec) -> c_int,
     gettimeofday: unsafe extern "C" fn(*mut timeval, *mut libc::c_void) -> c_int,
-    time: unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t,
+    time: Option<unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t>,
 }
 
 impl<'a> VdsoMirror<'a> {
@@ -58,8 +59,9 @@ impl<'a> VdsoMirror<'a> {
         let image = Image { bytes: pristine.to_vec() };
         let base = vdso::address_range(Pid::this())?.start;
         let at = |name| image.function(name, 1).map(|offset| base + offset as u64);
-        let [clock_gettime, gettimeofday, time] =
-            [at("__vdso_clock_gettime")?, at("__vdso_gettimeofday")?, at("__vdso_time")?];
+        let clock_gettime = at(FUNCTIONS.clock_gettime)?;
+        let gettimeofday = at(FUNCTIONS.gettimeofday)?;
+        let time = FUNCTIONS.time.map(at).transpose()?;
 
         overwrite(base, vdso)?;
         // SAFETY: these are the addresses of the vDSO's functions of these names, whose types are part of its contract.
@@ -73,7 +75,9 @@ impl<'a> VdsoMirror<'a> {
                 gettimeofday: std::mem::transmute::<u64, unsafe extern "C" fn(*mut timeval, *mut libc::c_void) -> c_int>(
                     gettimeofday,
                 ),
-                time: std::mem::transmute::<u64, unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t>(time),
+                time: time.map(|time| {
+                    std::mem::transmute::<u64, unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t>(time)
+                }),
             })
         }
     }
@@ -90,7 +94,10 @@ impl<'a> VdsoMirror<'a> {
                     (self.gettimeofday)(&raw mut val, std::ptr::null_mut());
                     val.tv_sec * 1_000_000_000 + val.tv_usec * 1_000
                 }
-                Clock::Time => (self.time)(std::ptr::null_mut()) * 1_000_000_000,
+                Clock::Time => match self.time {
+                    Some(time) => time(std::ptr::null_mut()) * 1_000_000_000,
+                    None => self.time_on(Clock::RealtimeCoarse) / 1_000_000_000 * 1_000_000_000,
+                },
                 other => {
                     (self.clock_gettime)(other.number(), &raw mut spec);
                     spec.tv_sec * 1_000_000_000 + spec.tv_nsec
@@ -158,6 +165,7 @@ fn overwrite(base: u64, bytes: &[u8]) -> Result<(), String> {
     unsafe {
         if mprotect(place, bytes.len(), read | ProtFlags::PROT_WRITE).is_ok() {
             std::ptr::copy_nonoverlapping(bytes.as_ptr(), place.as_ptr().cast::<u8>(), bytes.len());
+            make_runnable(std::slice::from_raw_parts(place.as_ptr().cast(), bytes.len()));
             return mprotect(place, bytes.len(), read)
                 .map_err(|error| format!("cannot protect the vDSO again: {error}"));
         }

@@ -17,7 +17,8 @@ use crate::files::{data_of, is_zero, reopened};
 
 use crate::attic;
 
-/// Unit in which the kernel writes back.
+/// Unit in which data is written back: the usual block of a file system. It does not follow the size of the machine's
+/// pages of memory, so that a seed loses the same data everywhere.
 pub(super) const PAGE: u64 = 4096;
 /// Unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;

@@ -19,10 +19,6 @@ mod waits;
 pub const SEALED: &str = "GRUDGE_TEST_SEALED";
 
 pub fn setup() -> Result<(), Missing> {
-    if cfg!(not(target_arch = "x86_64")) {
-        return Err(Missing { need: "x86-64", reason: "clock faults exist there only".to_owned() });
-    }
-
     grudge::linux::clock::method().map_err(|reason| Missing { need: "clocks", reason })?;
     enter_sandbox()
 }

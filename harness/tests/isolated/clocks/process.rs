@@ -1,6 +1,8 @@
-//! Tests of clock changes in single processes: a stand-in that reads the time constantly, and a Java program.
+//! Tests of clock changes in single processes: a stand-in that reads the time constantly through the C library, a
+//! Java program and a Go program.
 
 use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -9,6 +11,8 @@ use grudge::linux::clock::{
     COMMAND, Clock, ClockCommand, ClockReadOptions, ClockRequest, ClockResponse, ClockSettings, OffsetFn, OffsetStarts,
     ProcessClocks, ask,
 };
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimeParser;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rand::{RngExt, SeedableRng};
@@ -32,6 +36,7 @@ pub fn tests() -> Vec<Test> {
         Test::on_tokio("an_ended_process_does_not_fail_the_others", ended),
         Test::on_tokio("clocks_change_where_the_kernel_seals_the_vdso", sealed),
         Test::on_tokio("a_java_program_sees_the_changed_clock", java),
+        Test::on_tokio("a_go_program_sees_the_changed_clock", go),
     ]
 }
 
@@ -283,4 +288,36 @@ async fn java() {
 
     child.kill().expect("the test owns it");
     child.wait().expect("the test owns it");
+}
+
+/// Go calls the vDSO without a C library. Its HTTP server, here that of etcd, tells the time in each answer.
+async fn go() {
+    let folder = tempfile::tempdir().expect("a folder for the test");
+    let Ok(mut etcd) = Command::new("etcd").current_dir(&folder).stderr(Stdio::null()).spawn() else {
+        grudge_testing::skip("etcd", "it is not installed (apt-get install etcd-server)");
+        return;
+    };
+
+    let pid = i32::try_from(etcd.id()).expect("process numbers are small");
+    until(|| date_of_etcd().is_some(), "etcd answers");
+
+    for (order, by) in [(turn(wall(OffsetFn::ahead(HOUR))), 3_600), (ClockCommand::Right, 0)] {
+        send_to_one(pid, order, TICKS).await;
+        let before = Timestamp::now().as_second();
+        let shown = date_of_etcd().expect("etcd answers").as_second();
+        let after = Timestamp::now().as_second();
+        assert!((before..=after).contains(&(shown - by)), "{shown} between {before} and {after}, {by} s ahead");
+    }
+
+    etcd.kill().expect("the test owns it");
+    etcd.wait().expect("the test owns it");
+}
+
+/// Returns the date of an answer from the etcd in this test's own network.
+fn date_of_etcd() -> Option<Timestamp> {
+    let mut connection = TcpStream::connect("127.0.0.1:2379").ok()?;
+    connection.write_all(b"GET /version HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").ok()?;
+
+    let mut lines = BufReader::new(connection).lines().map_while(Result::ok);
+    lines.find_map(|line| DateTimeParser::new().parse_timestamp(line.strip_prefix("Date: ")?).ok())
 }

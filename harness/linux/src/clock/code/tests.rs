@@ -8,8 +8,10 @@ use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous, munmap};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::super::arch::code::{far_jump, make_runnable};
 use super::super::offset::{ClockSettings, OffsetFn};
-use super::super::param_block::{ClockTimes, OffsetPath, ParamBlock, SIZE};
+use super::super::param_block::{ClockTimes, OffsetPath, ParamBlock, SIZE, STRIDE};
+use super::super::vdso::FUNCTIONS;
 use super::*;
 
 thread_local! {
@@ -38,11 +40,7 @@ impl Bench {
     fn new() -> Bench {
         let template = template();
         let mut bytes = template.bytes.to_vec();
-
-        // mov rax, original; jmp rax
-        bytes.extend([0x48, 0xb8]);
-        bytes.extend((original as *const () as u64).to_le_bytes());
-        bytes.extend([0xff, 0xe0]);
+        bytes.extend(far_jump(original as *const () as u64));
 
         let length = bytes.len().try_into().expect("some bytes");
         // SAFETY: a new mapping, filled before anything runs in it.
@@ -56,6 +54,7 @@ impl Bench {
 
             let code = code.expect("a page for code");
             std::ptr::copy_nonoverlapping(bytes.as_ptr(), code.as_ptr().cast(), bytes.len());
+            make_runnable(std::slice::from_raw_parts(code.as_ptr().cast(), bytes.len()));
             code
         };
         Bench { code, template }
@@ -107,15 +106,16 @@ impl Bench {
         time.tv_sec * 1_000_000 + time.tv_usec
     }
 
-    fn time(&self) -> i64 {
+    fn time(&self) -> Option<i64> {
+        let entry = self.template.time?;
         let mut time: time_t = 7;
         // SAFETY: as above.
         unsafe {
-            let call: extern "C" fn(*mut time_t) -> time_t = std::mem::transmute(self.at(self.template.time));
+            let call: extern "C" fn(*mut time_t) -> time_t = std::mem::transmute(self.at(entry));
             assert_eq!(call(&raw mut time), call(std::ptr::null_mut()));
         }
 
-        time
+        Some(time)
     }
 }
 
@@ -155,7 +155,7 @@ fn each_clock_follows_its_group() {
 
     assert_eq!(bench.clock_gettime(99), (-22, 7 * SECOND + 7), "an error is handed on");
     assert_eq!(bench.gettimeofday(), (NOW + 3_600 * SECOND) / 1_000);
-    assert_eq!(bench.time(), NOW / SECOND + 3_600);
+    assert_eq!(bench.time(), FUNCTIONS.time.map(|_| NOW / SECOND + 3_600));
 }
 
 #[test]

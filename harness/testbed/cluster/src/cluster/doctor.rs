@@ -282,10 +282,7 @@ pub(crate) fn clocks() -> CapabilityState {
     let method = match clock::method() {
         Ok(method) => method,
         Err(why) => {
-            return CapabilityState::degraded(
-                why,
-                "clock faults need x86-64 and a kernel with a vDSO; all other faults work",
-            );
+            return CapabilityState::degraded(why, "clock faults need a kernel with a vDSO; all other faults work");
         }
     };
 

@@ -241,7 +241,7 @@ impl Launcher {
             rules.extend(sync_calls::RULES);
         }
         if matches!(streams, Streams::OfNode) {
-            rules.extend(NodeClock::rule());
+            rules.extend(NodeClock::rules());
         }
         rules
     }

@@ -4,8 +4,15 @@ use iced_x86::{
     BlockEncoder, BlockEncoderOptions, Decoder, DecoderOptions, FlowControl, Instruction, InstructionBlock,
 };
 
+use super::code::jump;
+
 /// Length of a jump in bytes.
-pub(super) const JUMP: usize = 5;
+const JUMP: usize = 5;
+
+/// Returns what replaces the beginning of the function at `at`, so that its callers get to `to`.
+pub fn diversion(_image: &[u8], at: usize, to: usize) -> Vec<u8> {
+    jump(at, to).to_vec()
+}
 
 /// Returns code for `to` that is equivalent to the function at `at`: its first instructions, as many as a jump covers,
 /// and a jump to the following ones. Returns `None` if one of them is unknown or a branch.
@@ -25,7 +32,7 @@ pub fn moved(image: &[u8], at: usize, to: usize) -> Option<Vec<u8>> {
     // Encoding them anew corrects operands that are relative to the instruction pointer.
     let block = InstructionBlock::new(&instructions, to as u64);
     let mut bytes = BlockEncoder::encode(64, block, BlockEncoderOptions::DONT_FIX_BRANCHES).ok()?.code_buffer;
-    bytes.extend(super::code::jump(to + bytes.len(), at + decoder.position()));
+    bytes.extend(jump(to + bytes.len(), at + decoder.position()));
     Some(bytes)
 }
 
@@ -81,6 +88,6 @@ mod tests {
         let mut image = vec![0x55, 0x48, 0x89, 0xe5, 0x41, 0x56];
         image.resize(0x40, 0x90);
         let moved = moved(&image, 0, 0x40).expect("known instructions");
-        assert_eq!(moved[6..], super::super::code::jump(0x46, 6));
+        assert_eq!(moved[6..], jump(0x46, 6));
     }
 }
