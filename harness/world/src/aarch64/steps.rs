@@ -70,7 +70,7 @@ pub(crate) fn changed_by(code: &Code, registers: &Registers) -> Option<u64> {
 }
 
 pub(crate) fn general_registers(all: &Registers) -> GeneralRegisters {
-    let mut registers = [0; _];
+    let mut registers: GeneralRegisters = [0; _];
     let [flags, stack, x @ ..] = &mut registers;
 
     *flags = all.pstate & CONDITIONS;

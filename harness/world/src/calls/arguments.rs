@@ -103,6 +103,7 @@ pub(crate) struct At {
 #[derive(Clone, Copy)]
 pub(crate) enum Timeout {
     Milliseconds(i32),
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code, reason = "only older calls have this form"))]
     Timeval(Pointer<Timeval>),
     Timespec(Pointer<Timespec>),
 }

@@ -199,7 +199,9 @@ pub(super) fn describe_file_system(storage: &Storage, call: &mut Call, place: Po
 /// The times of the last access and the last change that a call gives a file. Null stands for the present.
 #[derive(Clone, Copy)]
 pub(crate) enum NewTimes {
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code, reason = "only older calls have this form"))]
     Seconds(Pointer<Utimbuf>),
+    #[cfg_attr(not(target_arch = "x86_64"), expect(dead_code, reason = "only older calls have this form"))]
     Microseconds(Pointer<[Timeval; 2]>),
     Nanoseconds(Pointer<[Timespec; 2]>),
 }
