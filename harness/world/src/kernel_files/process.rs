@@ -80,8 +80,10 @@ pub(super) fn file_of_thread(world: &mut World, call: &Call, id: i32, name: &[&s
         ["mountinfo"] => MOUNT_INFO.to_owned(),
         ["io"] => TRANSFERS.map(|name| format!("{name}: 0\n")).concat(),
         ["fdinfo", _] => descriptor_info(&content(real)),
-        ["smaps"] => usage_of_mappings(&String::from_utf8_lossy(&mappings(owner?.0)?)),
-        ["smaps_rollup"] => format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_BYTES)),
+        ["smaps"] => usage_of_mappings(owner?.0)?,
+        ["smaps_rollup"] => {
+            format!("00400000-7ffffffff000 ---p 00000000 00:00 0 [rollup]\n{}", usage(RESIDENT_BYTES, 0))
+        }
         ["oom_score" | "oom_adj" | "wchan"] => "0\n".to_owned(),
         ["cpuset"] => "/\n".to_owned(),
         _ => String::new(),
@@ -196,20 +198,31 @@ impl Unnamed<'_> {
     }
 }
 
-/// Describes the memory of a mapping as proc_pid_smaps(5) does, if it has so many bytes resident.
-fn usage(bytes: u64) -> String {
-    let used = ["Rss", "Pss", "Private_Dirty", "Referenced", "Anonymous"].map(|name| (name, bytes >> 10));
-    let unused =
-        ["Shared_Clean", "Shared_Dirty", "Private_Clean", "AnonHugePages", "Swap", "Locked"].map(|name| (name, 0));
-    used.into_iter().chain(unused).map(|(name, size)| format!("{name}: {size:>12} kB\n")).collect()
+/// Describes the memory of a mapping as proc_pid_smaps(5) does, if so many of its bytes are its own, and so many are shared with
+/// one other process.
+fn usage(own: u64, shared: u64) -> String {
+    let all = own + shared;
+    let used =
+        [("Rss", all), ("Pss", own + shared / 2), ("Private_Dirty", own), ("Referenced", all), ("Anonymous", all)];
+    let others = [
+        ("Shared_Clean", 0),
+        ("Shared_Dirty", shared),
+        ("Private_Clean", 0),
+        ("AnonHugePages", 0),
+        ("Swap", 0),
+        ("Locked", 0),
+    ];
+    used.into_iter().chain(others).map(|(name, bytes)| format!("{name}: {:>12} kB\n", bytes >> 10)).collect()
 }
 
-/// Makes proc_pid_smaps(5) of the lines of proc_pid_maps(5).
-fn usage_of_mappings(maps: &str) -> String {
+/// Makes up proc_pid_smaps(5). Each mapping has a page of its own, and after a fork a shared one, too. On arm64, Redis takes the
+/// lack of that for a defect of the kernel, and refuses to start.
+fn usage_of_mappings(process: &Process) -> Option<String> {
+    let usage = usage(page_bytes(), if process.shares_program() { page_bytes() } else { 0 });
     let describe = |line: &str| {
         let addresses = addresses_of(line)?;
         let bytes = addresses.end - addresses.start;
-        Some(format!("{line}\nSize: {:>12} kB\n{}", bytes >> 10, usage(page_bytes())))
+        Some(format!("{line}\nSize: {:>12} kB\n{usage}", bytes >> 10))
     };
-    maps.lines().filter_map(describe).collect()
+    Some(String::from_utf8_lossy(&mappings(process)?).lines().filter_map(describe).collect())
 }

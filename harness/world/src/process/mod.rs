@@ -113,6 +113,11 @@ impl Process {
         &self.image
     }
 
+    /// Returns true if it has forked or was forked, and both still run the same program.
+    pub(crate) fn shares_program(&self) -> bool {
+        Rc::strong_count(&self.image) > 1
+    }
+
     pub(crate) fn started(&self) -> Duration {
         self.started
     }

@@ -478,6 +478,23 @@ def mapping_of_the_vdso():
         print([(line.startswith(f"{start:x}-"), line.split()[1:]) for line in maps if "[vdso]" in line or "memfd" in line])
 
 
+def pages_after_a_fork():
+    """Redis asks this on arm64, where some kernels have lost such pages."""
+    page = mmap.mmap(-1, 1, mmap.MAP_PRIVATE)
+    page.write(b"x")
+    address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+    if os.fork():
+        os.wait()
+        return
+
+    with open("/proc/self/smaps") as lines:
+        for name, *values in map(str.split, lines):
+            if not name.endswith(":"):
+                start, end = (int(bound, 16) for bound in name.split("-"))
+            elif name == "Shared_Dirty:" and start <= address < end:
+                print(values[0] != "0")
+
+
 def long_calls():
     """The kernel needs so long for these that their thread seems to spin."""
     length = 400 << 20
