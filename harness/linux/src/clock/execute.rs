@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::MAX_COARSE_LAG;
@@ -21,6 +20,7 @@ use super::target::TargetProcess;
 use super::time_out::time_out;
 use super::timed_waits::{activity, present_call};
 use super::vdso_mirror::VdsoMirror;
+use crate::registers;
 
 /// Executes a request. A change applies to these nodes, too.
 pub(super) fn execute(request: &ClockRequest, nodes: &mut [WholeNode]) -> Result<ClockResponse, String> {
@@ -203,7 +203,7 @@ impl<'a> TargetSet<'a> {
 /// Returns what a thread did when this tracer stopped it. On arm64 only its registers still show an interrupted call.
 fn when_stopped(thread: i32) -> Activity {
     let tid = Pid::from_raw(thread);
-    let interrupted = || thread_state::unfinished_call(tid, &ptrace::getregs(tid).ok()?);
+    let interrupted = || thread_state::unfinished_call(tid, &registers::read(tid).ok()?);
     activity(thread, present_call(thread).or_else(interrupted))
 }
 

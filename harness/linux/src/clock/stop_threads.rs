@@ -28,6 +28,7 @@ use procfs::process::{ProcState, Process};
 use super::arch::thread_state;
 use super::memory::ProcessMemory;
 use super::protocol::SEE_DOCTOR;
+use crate::registers::{self, CallRegisters};
 use crate::resting_thread::{RestingThread, state_of};
 
 /// Limit for stopping all threads.
@@ -252,7 +253,7 @@ impl TracedThread {
     fn is_inside(&self, ProcessToStop { vdso, memory, .. }: &ProcessToStop<'_>) -> bool {
         let place = match self.stop {
             StopState::Running | StopState::StoppedByUs { .. } => {
-                ptrace::getregs(self.tid).ok().map(|registers| thread_state::position(&registers))
+                registers::read(self.tid).ok().map(|registers| (registers.instruction(), registers.stack()))
             }
             StopState::InKernel(resting) | StopState::StoppedByAnother(resting) => {
                 Some((resting.instruction, resting.stack))

@@ -7,6 +7,7 @@ pub(super) mod thread_state;
 use nix::libc;
 
 use super::vdso::Functions;
+use crate::registers::CALL_INSTRUCTION;
 use crate::seccomp::Rule;
 
 /// The functions of this processor's vDSO (vdso(7)).
@@ -24,6 +25,6 @@ pub(super) const FIRST_CALLS: &[Rule] = &[
 const GO_AFFINITY_BYTES: i32 = 8192;
 
 /// `svc #0`, the instruction that makes a system call.
-const SYSTEM_CALL: u32 = 0xd400_0001;
+const SYSTEM_CALL: u32 = CALL_INSTRUCTION as u32;
 /// Length of every instruction in bytes.
 const INSTRUCTION: usize = 4;

@@ -1,10 +1,10 @@
-//! Reads and changes the registers of a stopped thread, and finds those that its stack holds.
+//! What a stopped thread was interrupted in: a system call, by this tracer, or other code, by a signal.
 
-use nix::libc::user_regs_struct;
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::{INSTRUCTION, SYSTEM_CALL};
+use crate::registers::{CallRegisters, Registers};
 use crate::resting_thread::SystemCall;
 
 /// The head of the record with the floating-point registers in a signal's frame: `FPSIMD_MAGIC`, and its 528 bytes.
@@ -12,30 +12,24 @@ const FLOATING_POINT_RECORD: u64 = 528 << 32 | 0x4650_8001;
 /// The bits of the processor's state that tell the mode. None is set in a 64-bit program.
 const MODE: u64 = 0x1f;
 
-/// Returns the addresses of its next instruction and of its stack.
-pub fn position(registers: &user_regs_struct) -> (u64, u64) {
-    (registers.pc, registers.sp)
-}
-
 /// Returns the wait that it goes on with when it is resumed.
 ///
 /// Before the kernel stops an interrupted thread, it puts it back in front of the call, with the arguments as they
 /// were. So this cannot be told from a call that is about to begin, and need not be.
-pub fn unfinished_call(thread: Pid, registers: &user_regs_struct) -> Option<SystemCall> {
+pub fn unfinished_call(thread: Pid, registers: &Registers) -> Option<SystemCall> {
     // An aligned word never reaches into the next page, which may be a hole.
     let word = ptrace::read(thread, (registers.pc & !7) as ptrace::AddressType).ok()?;
     let next = (word >> (8 * (registers.pc & 7))) as u32;
 
-    let [a, b, c, d, e, f, _, _, number, ..] = registers.regs;
-    (next == SYSTEM_CALL).then_some(SystemCall { number: number.cast_signed(), arguments: [a, b, c, d, e, f] })
+    // The kernel has forgotten the number, but the program's register still has it.
+    let call = SystemCall { number: registers.x[8].cast_signed(), arguments: registers.arguments() };
+    (next == SYSTEM_CALL).then_some(call)
 }
 
 /// Returns the registers with which that call has ended with this result.
-pub fn finish_call(mut registers: user_regs_struct, result: i64) -> user_regs_struct {
+pub fn finish_call(registers: Registers, result: i64) -> Registers {
     // The kernel restarts nothing for a thread that a tracer has moved.
-    registers.pc += INSTRUCTION as u64;
-    registers.regs[0] = result.cast_unsigned();
-    registers
+    registers.with_result(result).at_instruction(registers.pc + INSTRUCTION as u64)
 }
 
 /// Returns the instructions that signal handlers on this stack have interrupted.

@@ -1,8 +1,8 @@
-//! Reads and changes the registers of a stopped thread, and finds those that its stack holds.
+//! What a stopped thread was interrupted in: a system call, by this tracer, or other code, by a signal.
 
-use nix::libc::user_regs_struct;
 use nix::unistd::Pid;
 
+use crate::registers::{CallRegisters, Registers};
 use crate::resting_thread::SystemCall;
 
 /// The results of an interrupted sleep and of an interrupted futex: `ERESTARTNOHAND` and `ERESTART_RESTARTBLOCK`.
@@ -10,22 +10,15 @@ const INTERRUPTED: [i64; 2] = [-514, -516];
 /// The code segment of a 64-bit program.
 const USER_CODE: u64 = 0x33;
 
-/// Returns the addresses of its next instruction and of its stack.
-pub fn position(registers: &user_regs_struct) -> (u64, u64) {
-    (registers.rip, registers.rsp)
-}
-
 /// Returns the wait that it goes on with when it is resumed.
-pub fn unfinished_call(_thread: Pid, registers: &user_regs_struct) -> Option<SystemCall> {
-    let user_regs_struct { orig_rax, rax, rdi, rsi, rdx, r10, r8, r9, .. } = *registers;
-    let call = SystemCall { number: orig_rax.cast_signed(), arguments: [rdi, rsi, rdx, r10, r8, r9] };
-    (call.number >= 0 && INTERRUPTED.contains(&rax.cast_signed())).then_some(call)
+pub fn unfinished_call(_thread: Pid, registers: &Registers) -> Option<SystemCall> {
+    let call = SystemCall { number: registers.call_number().cast_signed(), arguments: registers.arguments() };
+    (call.number >= 0 && INTERRUPTED.contains(&registers.result())).then_some(call)
 }
 
 /// Returns the registers with which that call has ended with this result.
-pub fn finish_call(registers: user_regs_struct, result: i64) -> user_regs_struct {
-    // Without the number of a call, the kernel restarts none.
-    user_regs_struct { rax: result.cast_unsigned(), orig_rax: u64::MAX, ..registers }
+pub fn finish_call(registers: Registers, result: i64) -> Registers {
+    registers.with_result(result).without_call()
 }
 
 /// Returns the instructions that signal handlers on this stack have interrupted.
