@@ -1,6 +1,6 @@
 //! The memory of another process.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
 
@@ -9,6 +9,9 @@ use nix::unistd::Pid;
 use super::protocol::SEE_DOCTOR;
 
 /// The memory of a process as a file. Writing ignores the protection of its pages.
+///
+/// Some kernels, such as Debian's, allow that only to the tracer of the thread whose file it is
+/// (`proc_mem.force_override=ptrace`).
 pub(super) struct ProcessMemory {
     pid: Pid,
     file: File,
@@ -29,7 +32,17 @@ impl ProcessMemory {
     }
 
     pub(super) fn write(&self, at: u64, bytes: &[u8]) -> Result<(), String> {
-        self.file.write_all_at(bytes, at).map_err(|error| self.failed("written", &error))
+        match self.file.write_all_at(bytes, at) {
+            Err(error) if !self.write_through_any_thread(at, bytes) => Err(self.failed("written", &error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Tries the file of each thread, since the first one may have another tracer. Returns true if one took the bytes.
+    fn write_through_any_thread(&self, at: u64, bytes: &[u8]) -> bool {
+        let threads = fs::read_dir(format!("/proc/{}/task", self.pid)).into_iter().flatten().flatten();
+        let mut files = threads.flat_map(|thread| OpenOptions::new().write(true).open(thread.path().join("mem")));
+        files.any(|file| file.write_all_at(bytes, at).is_ok())
     }
 
     /// Reads the words from an address upwards, as many as are mapped, up to `max_bytes`.

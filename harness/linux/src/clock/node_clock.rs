@@ -107,16 +107,28 @@ impl NodeClock {
 fn install(pid: i32, parameters: &ParamBlock) -> Result<(), String> {
     use std::sync::LazyLock;
 
+    use nix::sys::ptrace;
     use nix::unistd::Pid;
 
     use super::hook::Hook;
+    use super::stop_threads::on_tracing_thread;
     use super::target::TargetProcess;
 
     static HOOK: LazyLock<Result<Hook, String>> = LazyLock::new(Hook::for_this_kernel);
 
     // A call that a tracer has interrupted is seen twice, and the program may be running at the second time.
     let target = TargetProcess::new(Pid::from_raw(pid), HOOK.as_ref().map_err(Clone::clone)?)?;
-    if target.param_block()? == *parameters { Ok(()) } else { target.set_params(parameters) }
+    if target.param_block()? == *parameters {
+        return Ok(());
+    }
+
+    // Some kernels let only a tracer write.
+    target.set_params(parameters).or_else(|refusal| {
+        on_tracing_thread(|| {
+            ptrace::seize(target.pid, ptrace::Options::empty()).map_err(|_| refusal)?;
+            target.set_params(parameters)
+        })
+    })
 }
 
 #[cfg(not(feature = "clocks"))]

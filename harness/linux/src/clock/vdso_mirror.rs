@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use nix::libc::{self, c_int, timespec, timeval};
 use nix::sys::mman::{ProtFlags, mprotect};
-use nix::unistd::Pid;
+use nix::sys::ptrace;
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, fork};
 
 use super::arch::code::make_runnable;
 use super::memory::ProcessMemory;
@@ -172,5 +174,22 @@ fn overwrite(base: u64, bytes: &[u8]) -> Result<(), String> {
     }
 
     // Kernels with CONFIG_MSEAL_SYSTEM_MAPPINGS seal it against mprotect, but not against a write through /proc.
-    ProcessMemory::of(Pid::this())?.write(base, bytes)
+    let memory = ProcessMemory::of(Pid::this())?;
+    memory.write(base, bytes).or_else(|refusal| as_own_tracer(|| memory.write(base, bytes).is_ok()).ok_or(refusal))
+}
+
+/// Lets a child that traces this process take a step, for kernels that let only a tracer write. Returns `None` if the
+/// step fails.
+fn as_own_tracer(step: impl FnOnce() -> bool) -> Option<()> {
+    let this = Pid::this();
+
+    // SAFETY: this program has no other thread, whose locks the child could inherit.
+    match unsafe { fork() }.ok()? {
+        ForkResult::Parent { child } => matches!(waitpid(child, None), Ok(WaitStatus::Exited(_, 0))).then_some(()),
+        ForkResult::Child => {
+            let is_done = ptrace::seize(this, ptrace::Options::empty()).is_ok() && step();
+            // SAFETY: it ends the child, and leaves what it shares with its parent alone.
+            unsafe { libc::_exit(c_int::from(!is_done)) }
+        }
+    }
 }

@@ -6,6 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use grudge::linux::clock::{ClockCommand, ClockRequest, ClockResponse, serve};
+use nix::sys::ptrace;
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
 
 /// Returns the address and the length of a process's vDSO.
 fn vdso(pid: i32) -> (u64, usize) {
@@ -24,7 +27,17 @@ pub fn remove_hook(pid: i32) {
     myself.read_exact_at(&mut pristine, own).expect("one's own memory can be read");
 
     let memory = OpenOptions::new().write(true).open(format!("/proc/{pid}/mem")).expect("the test owns it");
-    memory.write_all_at(&pristine, vdso(pid).0).expect("the test owns it");
+    let write = || memory.write_all_at(&pristine, vdso(pid).0);
+
+    // Some kernels let only a tracer write.
+    if write().is_err() {
+        let first_thread = Pid::from_raw(pid);
+        ptrace::seize(first_thread, ptrace::Options::empty()).expect("the test owns it");
+        ptrace::interrupt(first_thread).expect("it is traced");
+        waitpid(first_thread, Some(WaitPidFlag::__WALL)).expect("it stops");
+        write().expect("its tracer may write");
+        ptrace::detach(first_thread, None).expect("it is stopped");
+    }
 }
 
 /// Marks a node's process, so that each later hook is removed from it before its clocks are read. The helper does that
