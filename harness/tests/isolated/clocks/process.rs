@@ -4,7 +4,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use grudge::linux::clock::{
@@ -292,6 +292,9 @@ async fn java() {
 
 /// Go calls the vDSO without a C library. Its HTTP server, here that of etcd, tells the time in each answer.
 async fn go() {
+    let loopback = Command::new("ip").args(["link", "set", "lo", "up"]).status();
+    assert!(loopback.as_ref().is_ok_and(ExitStatus::success), "the sandbox gets a loopback: {loopback:?}");
+
     let folder = tempfile::tempdir().expect("a folder for the test");
     let Ok(mut etcd) = Command::new("etcd").current_dir(&folder).stderr(Stdio::null()).spawn() else {
         grudge_testing::skip("etcd", "it is not installed (apt-get install etcd-server)");
