@@ -6,7 +6,7 @@ use std::ops::Range;
 use grudge_linux::registers::{RegisterSet, Registers};
 use syscalls::Sysno;
 
-use crate::batch::{Answers, Batch, CODE_BYTES, CallId, END_MARK};
+use crate::batch::{Answers, Batch, CODE_BYTES, END_MARK};
 
 /// The set that has the registers for vectors: that of the instruction `xsave`.
 pub(crate) const VECTORS: RegisterSet = RegisterSet(0x202);
