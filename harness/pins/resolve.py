@@ -1,16 +1,21 @@
 #!/usr/bin/env python3
 """Asks the registries for the files of releases and their checksums.
 
-    resolve.py                    completes testbed/packages/src/pins.toml for the releases of the museum
+    resolve.py                    completes testbed/packages/src/pins/ for the releases of the museum
     resolve.py SYSTEM@VERSION ... prints the pins of these releases; SYSTEM is built in, or the path of a file
+
+Both are for the processor of this machine, unless --processor names another.
 
 It needs micromamba, uv, apt-get and npm, each for the packages of its registry. To pin a package anew, remove its entry.
 """
 
 import argparse
+import contextlib
 import fnmatch
 import hashlib
 import json
+import os
+import platform
 import re
 import subprocess
 import sys
@@ -23,7 +28,7 @@ from urllib.parse import unquote
 
 HARNESS = Path(__file__).resolve().parents[1]
 SYSTEMS = HARNESS.parent / "nodes" / "systems"
-PINS = HARNESS / "testbed" / "packages" / "src" / "pins.toml"
+PINS = HARNESS / "testbed" / "packages" / "src" / "pins"
 
 HEADER = "# The files of the museum's releases, by package. `harness/pins/resolve.py` writes this file.\n"
 
@@ -35,7 +40,24 @@ OLDEST_PYTHON = "3.10"
 
 REGISTRIES = {"conda": "conda-forge", "pypi": "PyPI", "debian": "Debian", "npm": "npm"}
 
+# The pins of these registries are the same for all processors: those of PyPI list the wheels of each.
+PORTABLE = {"pypi", "npm"}
+
 Table = dict[str, Any]
+
+
+class Processor(NamedTuple):
+    """The names of a processor: as `uname -m` prints it, and in the registries."""
+
+    name: str
+    conda: str
+    debian: str
+
+
+PROCESSORS = {
+    "x86_64": Processor("x86_64", "linux-64", "amd64"),
+    "aarch64": Processor("aarch64", "linux-aarch64", "arm64"),
+}
 
 
 class Pin(NamedTuple):
@@ -52,6 +74,10 @@ class Package(NamedTuple):
     source: str
     names: tuple[str, ...]
     suite: str | None
+    processor: Processor
+
+    def file_of_pins(self) -> Path:
+        return PINS / f"{'any' if self.source in PORTABLE else self.processor.name}.toml"
 
     def title(self) -> str:
         """Returns the words by which grudge names it, and finds its pins."""
@@ -70,7 +96,12 @@ def digest(algorithm: str, file: Path) -> str:
 
 def conda_pins(package: Package, folder: Path) -> Iterator[Pin]:
     options = ["--dry-run", "--json", "--override-channels", "--channel", "conda-forge", "--prefix", f"{folder}/env"]
-    plan = json.loads(output(["micromamba", "create", *options, *package.names], folder))
+    options += ["--platform", package.processor.conda]
+
+    # For another platform, micromamba may not know which C library there is.
+    glibc = os.environ.get("CONDA_OVERRIDE_GLIBC", platform.libc_ver()[1])
+    create = ["env", f"CONDA_OVERRIDE_GLIBC={glibc}", "micromamba", "create"]
+    plan = json.loads(output([*create, *options, *package.names], folder))
     for file in plan["actions"]["LINK"]:
         yield Pin("/".join(file["url"].split("/")[-2:]), file["sha256"])
 
@@ -93,6 +124,7 @@ def debian_pins(package: Package, folder: Path) -> Iterator[Pin]:
     places = {"Etc::SourceList": "sources.list", "Etc::SourceParts": "none", "State::Lists": "lists"}
     places |= {"State::status": "status", "Cache": "", "Cache::pkgcache": "packages.bin"}
     apt = ["apt-get", "-qq", *(f"-oDir::{option}={folder / name}" for option, name in places.items())]
+    apt += [f"-oAPT::{option}={package.processor.debian}" for option in ("Architecture", "Architectures")]
     output([*apt, "update"], folder)
     addresses = output([*apt, "download", "--print-uris", *package.names], folder)
 
@@ -127,19 +159,24 @@ def release_sources(system: str, folder: Path) -> list[Table]:
     return described.get("releases") or release_sources(described["like"].partition("@")[0], file.parent)
 
 
-def packages(release: str) -> Iterator[Package]:
+def packages(release: str, processor: Processor) -> Iterator[Package]:
     """Returns the packages of `SYSTEM@VERSION` that come from a registry."""
     system, _, version = release.rpartition("@")
     sources = release_sources(system, Path())
-    listed = [source for source in sources if version in source["versions"]]
+    sources.sort(key=lambda source: version not in source["versions"])
     permitted = [source for source in sources if any(fnmatch.fnmatch(version, text) for text in source["versions"])]
     if not permitted:
         sys.exit(f"{system} has no source for release {version}")
 
-    for table in (listed or permitted)[0]["from"]:
+    fitting = [source for source in permitted if source.get("processor", processor.name) == processor.name]
+    if not fitting:
+        print(f"{release} has no package for {processor.name}", file=sys.stderr)
+        return
+
+    for table in fitting[0]["from"]:
         for source in REGISTRIES.keys() & table.keys():
             names = tuple(name.replace("{release}", version) for name in table[source])
-            yield Package(source, names, table.get("suite"))
+            yield Package(source, names, table.get("suite"), processor)
 
 
 def museum_releases() -> Iterator[str]:
@@ -158,27 +195,44 @@ def as_toml(pins: list[Pin]) -> str:
     return "[\n" + "".join(f"    {{ {table} }},\n" for table in tables) + "]\n"
 
 
-def complete_museum() -> None:
-    known = tomllib.loads(PINS.read_text())
-    wanted = {package.title(): package for release in museum_releases() for package in packages(release)}
+def complete(file: Path, wanted: dict[str, Package]) -> list[str]:
+    """Lets a file have the pins of these packages. Returns the titles of those that their registry did not deliver."""
+    known = tomllib.loads(file.read_text())
     pins = {title: [Pin(**table) for table in tables] for title, tables in known.items() if title in wanted}
 
-    # What was resolved is kept if a registry fails.
+    # What was resolved is kept after an interruption.
     try:
         for title in sorted(wanted.keys() - pins.keys()):
-            pins[title] = resolve(wanted[title])
+            with contextlib.suppress(subprocess.CalledProcessError):
+                pins[title] = resolve(wanted[title])
     finally:
-        PINS.write_text("\n".join([HEADER, *(f'"{title}" = {as_toml(pins[title])}' for title in sorted(pins))]))
+        file.write_text("\n".join([HEADER, *(f'"{title}" = {as_toml(pins[title])}' for title in sorted(pins))]))
+
+    return sorted(wanted.keys() - pins.keys())
+
+
+def complete_museum(processor: Processor) -> None:
+    files: dict[Path, dict[str, Package]] = {}
+    for release in sorted(set(museum_releases())):
+        for package in packages(release, processor):
+            files.setdefault(package.file_of_pins(), {})[package.title()] = package
+
+    failed = [title for file, wanted in files.items() for title in complete(file, wanted)]
+    if failed:
+        sys.exit("\n  ".join([f"no pins for {processor.name}, since the registry did not deliver:", *failed]))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--processor", choices=PROCESSORS, default=platform.machine())
     parser.add_argument("releases", nargs="*", metavar="SYSTEM@VERSION")
-    releases = parser.parse_args().releases
-    if not releases:
-        complete_museum()
+    arguments = parser.parse_args()
 
-    for package in (package for release in releases for package in packages(release)):
+    processor = PROCESSORS[arguments.processor]
+    if not arguments.releases:
+        complete_museum(processor)
+
+    for package in (package for release in arguments.releases for package in packages(release, processor)):
         print(f"# {package.title()}\npins = {as_toml(resolve(package))}")
 
 

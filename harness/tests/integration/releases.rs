@@ -288,6 +288,43 @@ fn pins_for_several_releases_are_refused() {
     assert!(project.run("install pinned.toml@1.3", 254).contains("fit one release"));
 }
 
+/// Returns the processor that this machine does not have.
+fn other_processor() -> &'static str {
+    if std::env::consts::ARCH == "x86_64" { "aarch64" } else { "x86_64" }
+}
+
+/// Describes the system `built`, with an entry of `[[releases]]` for each version and processor. Its package is the
+/// folder with the name of that processor.
+fn describe_builds(project: &Project, builds: &[(&str, &str)]) {
+    let entry = |(version, processor): &(&str, &str)| {
+        project.write(&format!("{processor}/bin/kv"), "");
+        format!("{{ versions = ['{version}'], processor = '{processor}', from = [{{ folder = '{processor}' }}] }}")
+    };
+
+    let entries: Vec<String> = builds.iter().map(entry).collect();
+    project.write("built.toml", &format!("like = 'systems/kv.toml'\nreleases = [{}]", entries.join(", ")));
+}
+
+#[test]
+fn a_release_comes_from_the_entry_for_this_processor() {
+    let project = Project::new();
+    describe_builds(&project, &[("1.2", other_processor()), ("1.2", std::env::consts::ARCH)]);
+
+    let output = project.run("install built.toml@1.2", 0);
+    let folder = output.lines().find_map(|line| line.strip_prefix("kv@1.2: ")).expect("it prints the folder");
+    assert!(Path::new(folder).ends_with(std::env::consts::ARCH), "{output}");
+}
+
+#[test]
+fn a_release_for_another_processor_is_refused_with_those_that_fit() {
+    let project = Project::new();
+    describe_builds(&project, &[("1.2", other_processor()), ("1.3", std::env::consts::ARCH)]);
+
+    let output = project.run("install built.toml@1.2", 254);
+    assert!(output.contains("release 1.2 has no package for this machine's processor"), "{output}");
+    assert!(output.contains("choose one of 1.3, or"), "{output}");
+}
+
 #[test]
 #[ignore = "it needs npm, pip and micromamba, and their registries"]
 fn each_registry_refuses_a_file_with_another_checksum() {

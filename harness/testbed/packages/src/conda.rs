@@ -10,7 +10,7 @@ use std::{env, fs};
 use anyhow::{Context, Result, bail};
 use grudge_linux::programs::is_on_path;
 
-use super::{Installation, Pin, cache};
+use super::{Installation, Pin, Processor, cache};
 
 /// The clients, fastest first. They take the same arguments.
 const CLIENTS: [&str; 3] = ["micromamba", "mamba", "conda"];
@@ -45,7 +45,9 @@ pub(super) fn install(names: &[String], pins: &[Pin], installation: &Installatio
     };
 
     if pins.is_empty() {
-        return create(names);
+        return create(names).with_context(|| {
+            format!("conda-forge may have no build of it for {}, in which case choose another release", Processor::THIS)
+        });
     }
 
     let specifications = pins.iter().map(specification).collect::<Result<Vec<_>>>()?;

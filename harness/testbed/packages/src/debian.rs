@@ -10,7 +10,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{Installation, Pin, cache};
+use super::{Installation, Pin, Processor, cache};
 
 const MIRROR: &str = "http://deb.debian.org/debian";
 
@@ -89,7 +89,11 @@ impl DebianPackages {
         let mut download = apt(downloads);
         download.arg("download").args(&self.names);
         installation.run(download, ADVICE).with_context(|| {
-            format!("Debian {} may have moved on to a later version, and its keys must be in {KEYRING}", self.suite)
+            format!(
+                "Debian {} may have moved on to a later version or have none for {}, and its keys must be in {KEYRING}",
+                self.suite,
+                Processor::THIS
+            )
         })
     }
 

@@ -14,6 +14,7 @@ mod debian;
 mod image;
 mod npm;
 mod pin;
+mod processor;
 mod pypi;
 mod table;
 mod tool;
@@ -28,6 +29,7 @@ pub use conda::client as conda_client;
 use debian::DebianPackages;
 pub use image::{HealthCheck, ImageName, UnpackedImage};
 use pin::Pin;
+pub use processor::Processor;
 use serde::{Deserialize, Serialize};
 use table::PackageTable;
 use tool::Installation;
@@ -120,11 +122,11 @@ impl Package {
 
     /// Returns its own pins, or else those that come with grudge.
     fn pins_in_force(&self) -> &[Pin] {
-        // The bundled files of conda-forge and Debian are for one architecture, and another mirror has other files.
+        // Another mirror has other files.
         let bundled_fit = match &self.source {
-            Source::Pypi(_) | Source::Npm(_) => true,
-            Source::Conda(_) | Source::Debian(DebianPackages { mirror: None, .. }) => cfg!(target_arch = "x86_64"),
-            Source::Debian(_) | Source::Archive(_) | Source::Folder(_) => false,
+            Source::Conda(_) | Source::Pypi(_) | Source::Npm(_) => true,
+            Source::Debian(debian) => debian.mirror.is_none(),
+            Source::Archive(_) | Source::Folder(_) => false,
         };
         if bundled_fit && !self.has_own_pins() { Pin::bundled(&self.to_string()) } else { &self.pins }
     }

@@ -5,11 +5,20 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
+use super::Processor;
 use super::checksum::Checksum;
 
-/// The pins of the museum's releases, by the description of their packages.
-static BUNDLED: LazyLock<BTreeMap<String, Vec<Pin>>> =
-    LazyLock::new(|| toml::from_str(include_str!("pins.toml")).expect("a test reads this file"));
+/// The pins of the museum's releases for this machine.
+static BUNDLED: LazyLock<BTreeMap<String, Vec<Pin>>> = LazyLock::new(|| bundled_for(Processor::THIS));
+
+/// Returns the pins of the museum's releases for a processor, by the description of their packages.
+fn bundled_for(processor: Processor) -> BTreeMap<String, Vec<Pin>> {
+    let of_processor = match processor {
+        Processor::X86_64 => include_str!("pins/x86_64.toml"),
+        Processor::Aarch64 => include_str!("pins/aarch64.toml"),
+    };
+    toml::from_str(&[include_str!("pins/any.toml"), of_processor].concat()).expect("a test reads these files")
+}
 
 /// One file of a package.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,9 +65,15 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn all_bundled_pins_are_well_formed() {
-        for pin in BUNDLED.values().flatten() {
-            assert_eq!(pin.check(), Ok(()), "{}", pin.name);
+    fn all_bundled_pins_are_well_formed_and_for_their_processor() {
+        let foreign_files =
+            [(Processor::X86_64, ["linux-aarch64/", "_arm64.deb"]), (Processor::Aarch64, ["linux-64/", "_amd64.deb"])];
+
+        for (processor, foreign) in foreign_files {
+            for pin in bundled_for(processor).values().flatten() {
+                assert_eq!(pin.check(), Ok(()), "{}", pin.name);
+                assert!(!foreign.iter().any(|part| pin.name.contains(part)), "{} is not for {processor}", pin.name);
+            }
         }
     }
 

@@ -37,6 +37,7 @@ impl<'a> Installation<'a> {
     /// It has no source for one of them, or a package cannot be installed.
     pub fn install(&self) -> Result<(), Failure> {
         self.releases.check_sources().map_err(|cause| self.system.unusable(cause))?;
+        self.releases.check_processor().map_err(|cause| self.system.unusable(cause))?;
 
         for version in self.releases.used() {
             for package in self.releases.packages_of(version) {

@@ -18,6 +18,7 @@
 //! | `{env:NAME}` | the value of that environment variable, which is never written to files |
 //! | `{set:NAME}` | the value of that parameter |
 //! | `{release:version}` `{release:folder}` | the release, and the folder of its first package; nothing without one |
+//! | `{release:processor}` | the processor of this machine, as `uname -m` prints it |
 //! | `{other-ip}` (in actions) | the address of another node, the next one with each attempt |
 //! | `{brace}` | an opening brace that begins no placeholder |
 //! | `{bugs}` (a whole argument) | `each-bug` for every enabled planted bug, with `{bug}` |

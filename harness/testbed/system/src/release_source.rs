@@ -5,7 +5,7 @@ use std::env;
 use std::path::PathBuf;
 
 use glob::Pattern;
-use grudge_packages::{ImageName, Package};
+use grudge_packages::{ImageName, Package, Processor};
 use serde::{Deserialize, Serialize};
 
 use super::{Mistake, ParameterValues, System, Version};
@@ -17,6 +17,9 @@ use super::{Mistake, ParameterValues, System, Version};
 pub struct ReleaseSource {
     /// Their versions, and patterns for further ones.
     pub versions: Vec<String>,
+    /// The only processor for which the entry counts; without one, it counts for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processor: Option<Processor>,
     /// The packages of a release, in whose texts `{release}` is its version. An image needs none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub from: Vec<Package>,
@@ -29,6 +32,10 @@ pub struct ReleaseSource {
 }
 
 impl ReleaseSource {
+    fn fits_this_machine(&self) -> bool {
+        self.processor.is_none_or(|processor| processor == Processor::THIS)
+    }
+
     fn lists(&self, version: &Version) -> bool {
         self.versions.iter().any(|listed| listed == version.as_str())
     }
@@ -80,17 +87,19 @@ impl<'a> Releases<'a> {
         self.chosen
     }
 
-    /// Returns the releases that the file lists, and those of its image, oldest first.
+    /// Returns the releases that the file lists for this machine, and those of its image, oldest first.
     #[must_use]
     pub fn listed(self) -> BTreeSet<Version> {
-        let listed = self.sources.iter().flat_map(|source| source.versions.clone());
+        let listed = self.sources.iter().filter(|source| source.fits_this_machine());
+        let listed = listed.flat_map(|source| source.versions.clone());
         listed.chain(self.image.into_iter().flat_map(ImageName::releases)).flat_map(|text| text.parse()).collect()
     }
 
-    /// Returns the source of a release: the entry that lists it, or else the first with a pattern for it.
+    /// Returns the source of a release: an entry that lists it, or else one with a pattern for it. Of several, it is
+    /// the first for this machine. If there is none, it is one for another processor, which cannot be installed.
     fn source_of(self, version: &Version) -> Option<&'a ReleaseSource> {
-        let listed = self.sources.iter().find(|source| source.lists(version));
-        listed.or_else(|| self.sources.iter().find(|source| source.permits(version)))
+        let candidates = self.sources.iter().filter(|source| source.lists(version) || source.permits(version));
+        candidates.min_by_key(|source| (!source.fits_this_machine(), !source.lists(version)))
     }
 
     pub(super) fn chosen_source(self) -> Option<&'a ReleaseSource> {
@@ -127,6 +136,22 @@ impl<'a> Releases<'a> {
         };
         let keys: &[&str] = if self.chosen == Some(unknown) { &["release"] } else { &["upgrade", "downgrade"] };
         Err(Mistake::new(keys, sentence).in_text(unknown.as_str()))
+    }
+
+    /// Checks that each release that is used has packages for this machine. This is no mistake of the file: a run of
+    /// another machine can still be read.
+    pub(super) fn check_processor(self) -> Result<(), String> {
+        let is_foreign = |version: &&Version| self.source_of(version).is_some_and(|source| !source.fits_this_machine());
+        let Some(foreign) = self.used().find(is_foreign) else { return Ok(()) };
+
+        let listed: Vec<String> = self.listed().iter().map(ToString::to_string).collect();
+        let others =
+            if listed.is_empty() { String::new() } else { format!("choose one of {}, or ", listed.join(", ")) };
+        Err(format!(
+            "release {foreign} has no package for this machine's processor, {}; {others}name a build of your own in \
+             `[[releases]]`",
+            Processor::THIS
+        ))
     }
 
     /// Returns the packages of a release.

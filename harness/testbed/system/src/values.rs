@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use grudge_packages::Processor;
+
 use super::node_context::{Substitute, substitute_plain};
 use super::secrets::Secrets;
 use super::{Parameters, Releases, System, programs, shell};
@@ -26,6 +28,7 @@ impl<'a> Values<'a> {
         if text.contains("{release:") {
             let version = self.releases.chosen().map(ToString::to_string).unwrap_or_default();
             text = substitute(&text, "{release:version}", &version);
+            text = substitute(&text, "{release:processor}", &Processor::THIS.to_string());
             text = substitute(&text, "{release:folder}", &self.releases.folder().unwrap_or_default().to_string_lossy());
         }
 
