@@ -7,6 +7,7 @@ pub mod clock;
 pub mod container;
 pub mod disk;
 pub mod files;
+pub mod grants;
 pub mod inheritance;
 pub mod locked_folder;
 pub mod mutex;

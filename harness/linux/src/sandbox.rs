@@ -26,6 +26,7 @@
 use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
@@ -35,10 +36,11 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, signal, sigprocmask};
-use nix::sys::wait::{WaitStatus, waitpid};
+use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, pipe2, read, setpgid};
 use procfs::process::{Process, all_processes};
 use rustix::process::{WaitOptions, wait};
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::container::describe_exit;
@@ -49,6 +51,9 @@ const HARNESS_FAILED: i32 = 255;
 
 static ENTERED: AtomicBool = AtomicBool::new(false);
 static BARE: AtomicBool = AtomicBool::new(false);
+
+/// Is evaluated before a user namespace is created, in which everybody is root.
+static IS_CALLED_BY_ROOT: LazyLock<bool> = LazyLock::new(|| geteuid().is_root());
 
 /// The network in which the sandbox lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +78,7 @@ pub(crate) const USE_SUDO: &str = "run grudge with sudo, or allow unprivileged u
                                    kernel.unprivileged_userns_clone=1` or `sudo sysctl -w \
                                    kernel.apparmor_restrict_unprivileged_userns=0`, whichever of the two your kernel has";
 /// Advice for root in a container that may not create namespaces.
-pub(crate) const USE_PRIVILEGED: &str = "in a container, start it with more rights (`docker run --privileged`)";
+pub(crate) const GRANT_RIGHTS: &str = "a container needs more rights; `grudge doctor` in it names their flags";
 
 /// Reason why the sandbox cannot be created.
 #[derive(Debug, Error)]
@@ -87,7 +92,7 @@ pub enum SandboxError {
         cause: Errno,
     },
     /// The kernel refuses namespaces to root, as it does in a container.
-    #[error("no permission to create the cluster's namespaces, although this is root ({cause}): {USE_PRIVILEGED}")]
+    #[error("no permission to create the cluster's namespaces, although this is root ({cause}): {GRANT_RIGHTS}")]
     Container {
         /// Error of the kernel.
         cause: Errno,
@@ -117,7 +122,7 @@ pub enum SandboxError {
 impl SandboxError {
     /// Returns advice for the user.
     pub fn remedy(&self) -> &'static str {
-        if matches!(self, SandboxError::Container { .. }) { USE_PRIVILEGED } else { USE_SUDO }
+        if matches!(self, SandboxError::Container { .. }) { GRANT_RIGHTS } else { USE_SUDO }
     }
 
     /// Returns the error without the advice.
@@ -132,6 +137,7 @@ impl SandboxError {
 
     fn at(step: &'static str) -> impl Fn(Errno) -> SandboxError {
         move |cause| match cause {
+            Errno::EPERM | Errno::EACCES if *IS_CALLED_BY_ROOT => SandboxError::Container { cause },
             Errno::EPERM | Errno::EACCES => SandboxError::Permission { step, cause },
             Errno::ENOSPC | Errno::EUSERS => SandboxError::Exhausted { cause },
             other => SandboxError::Setup { step, cause: other.into() },
@@ -156,6 +162,10 @@ impl SandboxError {
 pub fn enter(network: Network) -> Result<Privilege, SandboxError> {
     refuse_threads()?;
     withhold_descriptors()?;
+
+    // The first process of a container is the last one in its mount namespace. If that ended, the kernel would forget where
+    // this program's file is mounted, and the harness could not start it again by its path. So the caller keeps it.
+    let _former_mounts = fs::File::open("/proc/self/ns/mnt");
     let privilege = make_namespaces(network)?;
 
     // The caller holds the writing end of this pipe, so init can tell whether the caller has already died.
@@ -199,8 +209,7 @@ pub fn is_entered() -> bool {
 /// # Errors
 /// No process can be started.
 pub fn enter_if_possible() -> Result<(), SandboxError> {
-    refuse_threads()?;
-    if is_possible()? {
+    if refusal()?.is_none() {
         return enter(Network::Own).map(drop);
     }
 
@@ -208,19 +217,48 @@ pub fn enter_if_possible() -> Result<(), SandboxError> {
     keep()
 }
 
-/// Tries a sandbox in another process, since a kernel may refuse only a later step, which cannot be undone.
-fn is_possible() -> Result<bool, SandboxError> {
+/// The reason why there can be no sandbox, in words.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Refusal {
+    /// The problem.
+    pub why: String,
+    /// Advice for the user.
+    pub remedy: String,
+}
+
+impl From<SandboxError> for Refusal {
+    fn from(error: SandboxError) -> Refusal {
+        Refusal { why: error.brief(), remedy: error.remedy().to_owned() }
+    }
+}
+
+/// Tries a sandbox in another process, since a kernel may refuse only a later step, which cannot be undone. Call it
+/// before any thread exists.
+///
+/// # Errors
+/// No process can be started.
+pub fn refusal() -> Result<Option<Refusal>, SandboxError> {
+    refuse_threads()?;
+    let (reader, writer) = io::pipe().map_err(SandboxError::file("make a pipe"))?;
     let WaitSignals { before, .. } = block_signals()?;
 
     // SAFETY: this process has one thread, so the child may do whatever its parent could.
     let child = match unsafe { fork() }.map_err(SandboxError::at("fork"))? {
         ForkResult::Parent { child } => child,
-        ForkResult::Child => std::process::exit(i32::from(enter(Network::Own).is_err())),
+        ForkResult::Child => {
+            let refusal = enter(Network::Own).err().map(Refusal::from);
+            std::process::exit(i32::from(serde_json::to_writer(writer, &refusal).is_err()))
+        }
     };
 
-    let status = waitpid(child, None).map_err(SandboxError::at("wait for a process"))?;
+    drop(writer);
+    let answer = io::read_to_string(reader).map_err(SandboxError::file("read a pipe"))?;
+    waitpid(child, None).map_err(SandboxError::at("wait for a process"))?;
     restore_signals(&before)?;
-    Ok(status == WaitStatus::Exited(child, 0))
+
+    // A filter of system calls may kill a process instead of refusing its call.
+    let killed = || Refusal::from(SandboxError::at("try them")(Errno::EPERM));
+    Ok(serde_json::from_slice(answer.as_bytes()).unwrap_or_else(|_| Some(killed())))
 }
 
 /// Notes that the process which has started this one has put it into a sandbox, unless that is bare.
@@ -338,10 +376,8 @@ fn make_namespaces(network: Network) -> Result<Privilege, SandboxError> {
 
     let uid = geteuid();
     let gid = getegid();
-    unshare(flags | CloneFlags::CLONE_NEWUSER).map_err(|cause| match cause {
-        Errno::EPERM if uid.is_root() => SandboxError::Container { cause },
-        cause => SandboxError::at("unshare with a user namespace")(cause),
-    })?;
+    LazyLock::force(&IS_CALLED_BY_ROOT);
+    unshare(flags | CloneFlags::CLONE_NEWUSER).map_err(SandboxError::at("unshare with a user namespace"))?;
 
     // An ordinary user may write a group map only after giving up setgroups.
     let write = |path: &str, text: String| fs::write(path, text).map_err(SandboxError::file("map user and group ids"));

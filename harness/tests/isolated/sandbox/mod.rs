@@ -2,6 +2,7 @@
 //!
 //! The tests themselves enter no sandbox. They start `grudge`, or this binary in a part that its first argument names.
 
+mod grants;
 mod kills;
 mod outside;
 
@@ -40,6 +41,7 @@ pub fn part_if_asked() {
 
 pub fn tests() -> Vec<Test> {
     let mut tests = kills::tests();
+    tests.extend(grants::tests());
     tests.extend([
         Test::new("five_real_nodes_serve_until_they_are_interrupted", real_nodes),
         Test::new("sigterm_reaches_the_harness_and_nothing_is_left", sigterm),
@@ -312,7 +314,7 @@ fn no_permission() -> Result<(), Failed> {
     assert!(stderr.starts_with("no permission to create the cluster's namespaces"), "{stderr}");
 
     // Root is refused in containers only.
-    let advice = if Uid::effective().is_root() { "docker run --privileged" } else { "run grudge with sudo" };
+    let advice = if Uid::effective().is_root() { "a container needs more rights" } else { "run grudge with sudo" };
     assert!(stderr.contains(advice), "{stderr}");
     assert_eq!(stderr.lines().count(), 1, "{stderr}");
     Ok(())

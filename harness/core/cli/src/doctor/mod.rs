@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 
 use anyhow::Context;
 use clap::Args;
+use grudge_linux::grants::Grant;
 use grudge_reports::terminal;
 use grudge_run::programs::{self, trunks};
 use grudge_testbed::cluster::doctor::{CapabilityCheck, CapabilityState, examine};
@@ -48,16 +49,32 @@ pub(super) fn run(args: &DoctorArgs) -> Result<Exit, Failure> {
         #[cfg(not(feature = "hosts"))]
         Some(_) => Err(Failure::left_out("SSH", "hosts")),
         None => {
-            // The other checks enter a sandbox.
-            let snapshots = trunks::examine();
-
-            let mut checks = examine();
-            checks.insert(checks.len() - 1, CapabilityCheck { capability: "simulation".into(), state: simulation() });
-            checks.insert(checks.len() - 1, CapabilityCheck { capability: "snapshots".into(), state: snapshots });
-            checks.insert(checks.len() - 1, CapabilityCheck { capability: "conda".into(), state: conda() });
+            let checks = examine_this_machine();
             show(args.json, &checks, &checks, || render(&checks))
         }
     }
+}
+
+/// Runs the checks of clusters, and those of what is built on them.
+fn examine_this_machine() -> Vec<CapabilityCheck> {
+    // The other checks enter a sandbox.
+    let snapshots = trunks::examine();
+    let mut checks = examine();
+
+    let nodes_start = checks.iter().any(|check| check.capability == "nodes" && check.state.is_ok());
+    let simulation = if nodes_start { simulation().needing(&[Grant::NoSeccomp]) } else { for_want_of("nodes") };
+    let snapshots = if simulation.is_ok() { snapshots } else { for_want_of("simulation") };
+
+    // The long line about systems stays the last.
+    let end = checks.len() - 1;
+    let further = [("simulation", simulation), ("snapshots", snapshots), ("conda", conda())];
+    checks.splice(end..end, further.map(|(name, state)| CapabilityCheck { capability: name.into(), state }));
+    checks
+}
+
+/// Returns the state of a check that needs what another has not found.
+fn for_want_of(other: &str) -> CapabilityState {
+    CapabilityState::Degraded { why: format!("not possible without {other}"), remedy: format!("see `{other}`") }
 }
 
 /// Tries whether programs can be simulated.

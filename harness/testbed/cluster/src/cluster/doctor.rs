@@ -1,9 +1,10 @@
 //! Checks of what this machine can run, with remedies: the data of `grudge doctor`.
 //!
-//! Nothing is inferred from versions. The checks enter the sandbox, create and partition a small network there, and
-//! trace and limit other processes. A failure is reported with the error of the kernel or the tool.
+//! Nothing is inferred from versions. The checks enter the sandbox, create and partition a small network there,
+//! start nodes, and trace and limit other processes. A failure is reported with the error of the kernel or the tool.
 
 mod network;
+mod nodes;
 
 use std::borrow::Cow;
 use std::io;
@@ -18,8 +19,9 @@ use grudge_linux::clock::{
 };
 use grudge_linux::container::limits::try_data_limit;
 use grudge_linux::disk::{self, Disk};
+use grudge_linux::grants::{self, Capability, Grant};
 use grudge_linux::net::find_restore;
-use grudge_linux::sandbox::{self, Network, Privilege};
+use grudge_linux::sandbox::{self, Network, Privilege, Refusal};
 use grudge_linux::thread_stopper::ThreadStopper;
 use grudge_linux::traceless;
 use grudge_system::{System, SystemError};
@@ -78,6 +80,23 @@ impl CapabilityState {
     fn missing(why: impl Into<String>, remedy: &str) -> CapabilityState {
         CapabilityState::Missing { why: why.into(), remedy: remedy.to_owned() }
     }
+
+    /// Returns true if nothing is amiss.
+    #[must_use]
+    pub fn is_ok(&self) -> bool {
+        matches!(self, CapabilityState::Ok(_))
+    }
+
+    /// Replaces the remedy by flags, in a container that lacks some of the rights that the check needs.
+    #[must_use]
+    pub fn needing(mut self, needed: &[Grant]) -> CapabilityState {
+        if let CapabilityState::Degraded { remedy, .. } | CapabilityState::Missing { remedy, .. } = &mut self
+            && let Some(flags) = grants::remedy(needed)
+        {
+            *remedy = flags;
+        }
+        self
+    }
 }
 
 fn check(capability: &'static str, state: CapabilityState) -> CapabilityCheck {
@@ -95,19 +114,23 @@ const INSTALL_IPTABLES: &str = "sudo apt-get install iptables";
 /// returns in the harness process only.
 #[must_use]
 pub fn examine() -> Vec<CapabilityCheck> {
-    let sandbox = sandbox::enter(Network::Own);
-    let namespaces = match &sandbox {
-        Ok(Privilege::Root) => CapabilityState::ok("network, mount and pid namespaces, as root"),
-        Ok(Privilege::UserNamespace) => {
-            CapabilityState::ok("network, mount and pid namespaces, inside a user namespace")
-        }
-        Err(error) => CapabilityState::missing(error.brief(), error.remedy()),
+    let namespaces = enter_sandbox();
+    let in_sandbox = |check: fn() -> CapabilityState| match namespaces.is_ok() {
+        true => check(),
+        false => CapabilityState::missing("not tried, since it needs namespaces", "see `namespaces`"),
     };
 
-    let network = match sandbox {
-        Ok(_) => network(),
-        Err(error) => CapabilityState::missing("not tried, since it needs namespaces", error.remedy()),
+    let nodes = in_sandbox(nodes::start);
+    let [overlays, seccomp, users] = [nodes::overlays, nodes::seccomp, nodes::users].map(|check| match nodes.is_ok() {
+        true => check(),
+        false => CapabilityState::degraded("not tried, since no node starts", "see `nodes`"),
+    });
+    let tracing_of_users = match users.is_ok() {
+        true => nodes::tracing_of_users(),
+        false => CapabilityState::degraded("not tried, since no node runs under another user", "see `users`"),
     };
+
+    let network = in_sandbox(network);
     let [partitions, packets, resets] = [partitions, packets, resets].map(|check| match &network {
         CapabilityState::Ok(_) => check(),
         _ => CapabilityState::missing("not tried, since there is no network", "see `network`"),
@@ -115,19 +138,39 @@ pub fn examine() -> Vec<CapabilityCheck> {
 
     vec![
         check("namespaces", namespaces),
+        check("nodes", nodes),
+        check("overlays", overlays),
+        check("seccomp", seccomp),
+        check("users", users),
         check("iptables", iptables()),
         check("network", network),
         check("partitions", partitions),
         check("packets", packets),
         check("resets", resets),
         check("pauses", stops()),
-        check("ptrace", child_tracing()),
-        check("threads", threads()),
-        check("memory", memory()),
-        check("clocks", clocks()),
+        check("ptrace", child_tracing().needing(&[Grant::NoSeccomp])),
+        check("ptrace of users", tracing_of_users),
+        check("threads", threads().needing(&[Grant::NoSeccomp])),
+        check("memory", memory().needing(&[Grant::NoSeccomp])),
+        check("clocks", clocks().needing(&[Grant::NoSeccomp])),
         check("fuse", fuse()),
         check("systems", systems()),
     ]
+}
+
+/// Enters the sandbox, unless a trial fails: the other checks would be misled in one that is half made.
+fn enter_sandbox() -> CapabilityState {
+    let refusal = sandbox::refusal().unwrap_or_else(|error| Some(error.into()));
+    let entered = refusal.map_or_else(|| sandbox::enter(Network::Own).map_err(Refusal::from), Err);
+
+    let state = match entered {
+        Ok(Privilege::Root) => CapabilityState::ok("network, mount and pid namespaces, as root"),
+        Ok(Privilege::UserNamespace) => {
+            CapabilityState::ok("network, mount and pid namespaces, inside a user namespace")
+        }
+        Err(Refusal { why, remedy }) => CapabilityState::Missing { why, remedy },
+    };
+    state.needing(&[Grant::Capability(Capability::SysAdmin), Grant::NoAppArmor, Grant::WholeProc, Grant::NoSeccomp])
 }
 
 /// Runs one check, and returns the problem and its remedy, if there is one.
@@ -226,11 +269,7 @@ pub(crate) fn threads() -> CapabilityState {
     let attempt = || -> anyhow::Result<()> {
         let idle = IdleProcess::waiting()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(async {
-            let stopper = ThreadStopper::of(idle.pid()).await?.map_err(anyhow::Error::msg)?;
-            stopper.release().await;
-            Ok(())
-        })
+        runtime.block_on(stop_and_release(idle.pid()))
     };
 
     match attempt() {
@@ -239,6 +278,12 @@ pub(crate) fn threads() -> CapabilityState {
             CapabilityState::degraded(format!("cannot stop a single thread of a process: {error}"), ALLOW_PTRACE)
         }
     }
+}
+
+async fn stop_and_release(thread: i32) -> anyhow::Result<()> {
+    let stopper = ThreadStopper::of(thread).await?.map_err(anyhow::Error::msg)?;
+    stopper.release().await;
+    Ok(())
 }
 
 /// Checks that the memory limit of a running process can be changed.
@@ -341,6 +386,7 @@ pub(crate) fn fuse() -> CapabilityState {
             },
             "disk faults and power failures need it: run grudge with sudo, or `sudo modprobe fuse && sudo chmod a+rw \
              /dev/fuse`, or use `grudge sim`, which needs no FUSE",
-        ),
+        )
+        .needing(&[Grant::Fuse, Grant::NoAppArmor]),
     }
 }

@@ -294,8 +294,6 @@ pub fn examine() -> CapabilityState {
             })
         }
         Ok(end) => degraded(format!("a simulated program has failed: {end:?}"), "use `grudge test`, and report this"),
-        Err(halt) => {
-            degraded(halt.to_string(), "allow ptrace and seccomp (`docker run --privileged`), on Linux 5.6 or newer")
-        }
+        Err(halt) => degraded(halt.to_string(), "allow ptrace, seccomp and personality(2), on Linux 5.6 or newer"),
     }
 }

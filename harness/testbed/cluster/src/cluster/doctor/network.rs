@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use grudge_linux::grants::{Capability, Grant};
 use grudge_linux::net::{
     self, Burst, GRANT_NET_ADMIN, HEADER, LinkConditions, MIN_PAYLOAD, NO_NET_ADMIN, Net, NetError, Wait,
 };
@@ -23,7 +24,8 @@ const GET_SOCKET_DESTRUCTION: &str = "resets need a kernel that was built with C
 /// Checks that nodes can be connected.
 pub fn network() -> CapabilityState {
     if !net::may_configure_networks() {
-        return CapabilityState::missing(NO_NET_ADMIN, GRANT_NET_ADMIN);
+        return CapabilityState::missing(NO_NET_ADMIN, GRANT_NET_ADMIN)
+            .needing(&[Grant::Capability(Capability::NetAdmin)]);
     }
 
     match in_small_network(None, async |_| ()) {
@@ -59,7 +61,9 @@ pub fn packets() -> CapabilityState {
         CapabilityState::degraded(why, GET_PACKET_SOCKETS)
     };
 
-    in_small_network(Some(1), check).unwrap_or_else(|why| CapabilityState::degraded(why, GET_PACKET_SOCKETS))
+    in_small_network(Some(1), check).unwrap_or_else(|why| {
+        CapabilityState::degraded(why, GET_PACKET_SOCKETS).needing(&[Grant::Capability(Capability::NetRaw)])
+    })
 }
 
 /// Drops packets with a probability of one half, and returns how many of 64 were lost.
