@@ -14,6 +14,7 @@
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
 # make arm64-test  the tests that touch the kernel, and runs with each fault, on arm64: in emulated guests unless this machine
 #                  is one. As root; PART='clocks raft' runs only these, and PAGES=16k only that guest
+# make container-test   which rights a container needs, and whether `grudge doctor` knows it; with Podman, rootful for root
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
 # make build       the release binary, target/release/grudge
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
@@ -193,6 +194,10 @@ package: cargo
 	  --compatibility manylinux2014 --out target/package
 	.ci/package target/package/*.whl
 
+.PHONY: container-test
+container-test: package
+	.ci/container-test target/package
+
 # What no test may be skipped for want of: what test-setup installs, and what the kernel gives to root.
 GRUDGE_REQUIRE ?= cluster,clocks,fuse,ssh,python3,python,chromium,kazoo,java,etcd,etcdctl,zookeeper,redis,redis-sentinel,postgres,mariadb,nats,pypi,dig,nginx,haproxy,opentelemetry,cpython
 
@@ -333,7 +338,7 @@ ruff: python
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
-	  $(PYTHON_PACKAGE) $(DEFECTS_BENCHMARK) .ci/book harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
+	  $(PYTHON_PACKAGE) $(DEFECTS_BENCHMARK) .ci/book .ci/containers harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 
 # The programs that are part of the binary.
@@ -341,6 +346,7 @@ mypy: python
 	target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null nodes/systems/programs harness/pins .ci/book $(PYTHON_PACKAGE)
 	MYPYPATH=harness/python target/python/bin/mypy --strict --untyped-calls-exclude=redis --cache-dir=/dev/null docs/examples/shop
 	target/python/bin/mypy --strict --cache-dir=/dev/null $(DEFECTS_BENCHMARK)
+	target/python/bin/mypy --strict --cache-dir=/dev/null .ci/containers
 
 fmt: cargo
 	cargo fmt --all --check

@@ -34,6 +34,18 @@ jobs:
       - if: always()
         run: sudo chown -R "$USER" target ~/.cargo
 
+  # The rights that a container needs, with a rootful Podman.
+  containers:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" make container-test
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
