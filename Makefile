@@ -15,6 +15,8 @@
 # make arm64-test  the tests that touch the kernel, and runs with each fault, on arm64: in emulated guests unless this machine
 #                  is one. As root; PART='clocks raft' runs only these, and PAGES=16k only that guest
 # make container-test   which rights a container needs, and whether `grudge doctor` knows it; with Podman, rootful for root
+# make macos       on Linux: clippy for a Mac with Apple silicon
+# make test-portable   the tests of all that needs no Linux, for a Mac; make macos-wheel builds the wheel there
 # make fuzz        random histories against programs that try everything: CASES a model, on all cores
 # make build       the release binary, target/release/grudge
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
@@ -253,6 +255,31 @@ vm-test: build
 .PHONY: arm64-test
 arm64-test: cargo
 	.ci/arm64/test $(PART)
+
+PORTABLE_TESTS := --workspace --lib --test checkers --test integration
+.PHONY: macos macos-tools macos-wheel test-portable
+
+# Zig has the C headers of macOS, which some libraries need, so this does without Apple's SDK.
+macos: export PATH := $(CURDIR)/target/zig/bin:$(PATH)
+macos: macos-tools
+	cargo-zigbuild clippy --target aarch64-apple-darwin --locked $(PORTABLE_TESTS) --bins -- -D warnings
+
+macos-tools: cargo
+	@.ci/need "python3 -c 'import ensurepip'" python3-venv
+	@test -x target/zig/bin/cargo-zigbuild || { python3 -m venv target/zig \
+	  && target/zig/bin/pip install --quiet --disable-pip-version-check 'cargo-zigbuild~=0.25.1' 'ziglang~=0.17.1'; }
+	@test -d "$$(rustc --print target-libdir --target aarch64-apple-darwin)" || rustup target add aarch64-apple-darwin
+
+# On a Mac.
+macos-wheel: export GRUDGE_COMMIT := $(shell git describe --always --dirty --exclude='*' 2>/dev/null)
+macos-wheel: cargo
+	@test -x target/packager/bin/maturin || { python3 -m venv target/packager && target/packager/bin/pip install --quiet 'maturin~=1.17'; }
+	rm -rf target/package
+	target/packager/bin/maturin build --manifest-path harness/Cargo.toml --profile $(PROFILE) --out target/package
+	cd target/package && for file in *.whl; do shasum -a 256 "$$file" | tee "$$file.sha256"; done
+
+test-portable: nextest
+	cargo nextest run $(PORTABLE_TESTS) --locked --profile portable
 
 test-build: cargo
 	cargo build $(TESTS) --bins --profile test

@@ -80,6 +80,31 @@ jobs:
       - run: make build
       - run: sudo target/release/grudge suite harness/suites/small.toml --summary "$GITHUB_STEP_SUMMARY"
 
+  # The workspace compiles for a Mac, as a contributor on Linux checks it.
+  macos-from-linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
+      - run: make macos
+
+  # All that needs no Linux, on Apple silicon.
+  macos:
+    runs-on: macos-26
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+      - run: rustup update stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: nextest
+      - run: make test-portable
+
+  macos-wheel:
+    uses: ./.github/workflows/macos-wheel.yml
+
   # Licences, sources and known vulnerabilities of the dependencies.
   dependencies:
     runs-on: ubuntu-24.04

@@ -1,4 +1,4 @@
-# A tag `v1.2.3` becomes a release with the files that `make package` builds, for x86-64 and arm64.
+# A tag `v1.2.3` becomes a release with the files that `make package` builds, for x86-64 and arm64, and a Mac's wheel.
 name: release
 
 on:
@@ -34,8 +34,11 @@ jobs:
           name: ${{ matrix.runner }}
           path: target/package
 
+  macos-wheel:
+    uses: ./.github/workflows/macos-wheel.yml
+
   publish:
-    needs: package
+    needs: [package, macos-wheel]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -3,7 +3,7 @@
 //! A program that wants a short build depends on this crate under the name `grudge`, and turns on what it needs.
 
 mod api;
-#[cfg(all(feature = "clocks", feature = "hosts"))]
+#[cfg(all(feature = "clocks", feature = "hosts", target_os = "linux"))]
 #[doc(hidden)]
 pub mod fuzzing;
 

@@ -9,6 +9,8 @@ use std::os::fd::RawFd;
 
 use nix::libc;
 
+use crate::kernel::SIGRTMAX;
+
 /// Lets no program that this process starts inherit a descriptor beyond its standard streams. They stay open in this
 /// process, since an argument such as `/dev/fd/63` may name one.
 pub(crate) fn withhold_descriptors() -> io::Result<()> {
@@ -26,7 +28,7 @@ pub(crate) fn withhold_descriptors() -> io::Result<()> {
 ///
 /// It makes only system calls, so it can be called between fork and exec.
 pub fn reset_signals() {
-    for number in 1..=libc::SIGRTMAX() {
+    for number in 1..=SIGRTMAX() {
         // SAFETY: no handler is installed. Only the signals that nobody can ignore are refused, and those of the C library.
         unsafe { libc::signal(number, libc::SIG_DFL) };
     }

@@ -1,9 +1,10 @@
 //! The mechanisms of Linux on which clusters and faults are built. They know nothing of tests, histories or verdicts.
-// Some code serves only what a feature adds.
-#![cfg_attr(not(feature = "disks"), allow(dead_code))]
+//!
+//! The crate also compiles on macOS, where `elsewhere` stands in for all that only Linux has. So the crates above need no
+//! conditions, as long as they take Linux's own system calls and `/proc` from [`kernel`].
+// Some code serves only what a feature or Linux adds.
+#![cfg_attr(not(all(feature = "disks", target_os = "linux")), allow(dead_code))]
 
-pub mod attic;
-pub mod clock;
 pub mod container;
 pub mod disk;
 pub mod files;
@@ -13,12 +14,27 @@ pub mod locked_folder;
 pub mod mutex;
 pub mod net;
 pub mod programs;
-pub mod registers;
 pub mod resting_thread;
 pub mod rooted;
 pub mod sandbox;
-pub mod seccomp;
 pub mod simulation;
 pub mod tasks;
 pub mod thread_stopper;
 pub mod traceless;
+
+cfg_select! {
+    target_os = "linux" => {
+        pub mod attic;
+        pub mod clock;
+        pub mod kernel;
+        pub mod registers;
+        pub mod seccomp;
+    }
+    _ => {
+        mod elsewhere;
+        pub use elsewhere::{clock, kernel, seccomp};
+    }
+}
+
+/// Whether this build is one for Linux. No other may enter a mechanism.
+pub const IS_LINUX: bool = cfg!(target_os = "linux");

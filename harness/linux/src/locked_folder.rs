@@ -136,6 +136,7 @@ mod tests {
     }
 
     /// An overlay leaves such a folder.
+    #[cfg(target_os = "linux")]
     #[test]
     fn an_ordinary_user_removes_a_folder_without_any_rights() {
         use std::os::unix::fs::PermissionsExt;

@@ -1,6 +1,6 @@
 //! The place at which a thread of another process sleeps or is stopped, as `/proc/TID/syscall` shows it.
 
-use procfs::process::{ProcState, Process};
+use crate::kernel::procfs::process::{ProcState, Process};
 
 /// A thread that is not on a processor and does not wait for one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -32,19 +32,19 @@ use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
-use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, signal, sigprocmask};
 use nix::sys::wait::waitpid;
-use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, pipe2, read, setpgid};
-use procfs::process::{Process, all_processes};
+use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, read, setpgid};
 use rustix::process::{WaitOptions, wait};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::container::describe_exit;
 use crate::inheritance;
+use crate::kernel::mount::{MsFlags, mount};
+use crate::kernel::procfs::process::{Process, all_processes};
+use crate::kernel::sched::{CloneFlags, unshare};
+use crate::kernel::{self, pipe2, prctl};
 
 /// The exit code for a failure of the harness itself.
 const HARNESS_FAILED: i32 = 255;
@@ -394,12 +394,9 @@ pub const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::
 /// program ignore some.
 ///
 /// # Errors
-/// /proc cannot be read.
+/// The kernel does not tell, as Linux without `/proc`.
 pub fn heeded_signals() -> io::Result<Vec<Signal>> {
-    let ignored = Process::myself().and_then(|myself| myself.status()).map_err(io::Error::other)?.sigign;
-    // Bit n - 1 of the mask stands for signal n.
-    let is_heeded = |signal: &Signal| ignored & (1 << (*signal as i32 - 1)) == 0;
-    Ok(STOP_SIGNALS.into_iter().filter(is_heeded).collect())
+    kernel::not_ignored(&STOP_SIGNALS)
 }
 
 /// Signals that a waiting process receives synchronously.

@@ -4,20 +4,26 @@
 //! world (the crate `grudge-world`), so the harness asks it for their faults. A request is a `prctl` with an option
 //! that Linux does not have, and takes no time.
 
+cfg_select! {
+    target_os = "linux" => {
+        mod calls;
+    }
+    _ => {
+        use crate::elsewhere::simulation as calls;
+    }
+}
+
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, AsRawFd, RawFd};
+use std::os::fd::RawFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nix::libc;
-use nix::sys::eventfd::{EfdFlags, EventFd};
-use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
+use calls::exchange;
+pub use calls::{Subscription, sleep_exactly};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 
 use crate::clock::ClockSettings;
 use crate::disk::DiskCommand;
@@ -32,9 +38,6 @@ pub const WITHOUT_RDRAND: (&str, &str) = ("OPENSSL_ia32cap", "~0x400000000000000
 
 /// The one that keeps the sanitizers from looking for leaks. They would do so by ptrace(2), which the world uses itself.
 pub const WITHOUT_LEAK_CHECK: (&str, &str) = ("LSAN_OPTIONS", "detect_leaks=0");
-
-/// The longest answer in bytes.
-const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 static IS_INSIDE: AtomicBool = AtomicBool::new(false);
 static IS_BRANCH: AtomicBool = AtomicBool::new(false);
@@ -233,49 +236,4 @@ pub fn tell(request: &Request) -> io::Result<()> {
 pub fn ask<T: DeserializeOwned>(request: &Request) -> io::Result<T> {
     let answer: Result<T, String> = serde_json::from_slice(&exchange(request)?)?;
     answer.map_err(io::Error::other)
-}
-
-fn exchange(request: &Request) -> io::Result<Vec<u8>> {
-    let request = serde_json::to_vec(request)?;
-    let mut answer = Vec::<u8>::with_capacity(MAX_ANSWER_BYTES);
-
-    // SAFETY: the world reads the request and writes within the buffer. Linux itself refuses the option.
-    let length =
-        unsafe { libc::prctl(PRCTL_OPTION, request.as_ptr(), request.len(), answer.as_mut_ptr(), MAX_ANSWER_BYTES) };
-    let length = usize::try_from(length).map_err(|_| io::Error::last_os_error())?;
-
-    // SAFETY: the world has written so many bytes.
-    unsafe { answer.set_len(length) };
-    Ok(answer)
-}
-
-/// Waits for exactly this time. The timers of tokio are rounded up to milliseconds, in which nodes do a lot.
-pub async fn sleep_exactly(time: Duration) -> io::Result<()> {
-    let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK)?;
-
-    // A time of zero would disarm it.
-    timer.set(Expiration::OneShot(time.max(Duration::from_nanos(1)).into()), TimerSetTimeFlags::empty())?;
-
-    // SAFETY: the descriptor is owned, and never changes.
-    let timer = unsafe { AsyncFd::register_with_interest(timer.as_fd().try_clone_to_owned()?, Interest::READABLE) }?;
-    timer.readable().await.map(drop)
-}
-
-/// The events of a topic, from the moment of its creation. The harness handles each before any node makes another call.
-pub struct Subscription(AsyncFd<EventFd>);
-
-impl Subscription {
-    /// Subscribes to a topic.
-    pub fn new(topic: Topic) -> io::Result<Subscription> {
-        let counter = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK)?;
-        tell(&Request::Subscribe(topic, counter.as_raw_fd()))?;
-
-        // SAFETY: the eventfd owns its descriptor, and never changes it.
-        Ok(Subscription(unsafe { AsyncFd::register_with_interest(counter, Interest::READABLE) }?))
-    }
-
-    /// Waits for events, and returns their number since the last call.
-    pub async fn next(&self) -> io::Result<u64> {
-        self.0.async_io(Interest::READABLE, |counter| Ok(counter.read()?)).await
-    }
 }

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::{env, fs, io, thread};
 
 use anyhow::{Result, anyhow};
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
+
+use crate::kernel::mount::{MsFlags, mount};
+use crate::kernel::sched::{CloneFlags, unshare};
 
 /// The running program. Its own path may be only a link to this for `work`.
 pub const OWN_PROGRAM: &str = "/proc/self/exe";

@@ -25,7 +25,11 @@ fn members(below: &str) -> Vec<String> {
 /// Returns the names of what a member needs to be built.
 fn dependencies(member: &str) -> BTreeSet<String> {
     let manifest = manifest(member);
-    let tables = ["dependencies", "build-dependencies"].into_iter().filter_map(|key| manifest.get(key)?.as_table());
+    let targets = manifest.get("target").and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::values);
+    let of_targets = targets.filter_map(|target| target.get("dependencies"));
+
+    let common = ["dependencies", "build-dependencies"].into_iter().filter_map(|key| manifest.get(key));
+    let tables = common.chain(of_targets).filter_map(toml::Value::as_table);
     tables.flat_map(|table| table.keys().cloned()).collect()
 }
 
@@ -379,5 +383,23 @@ fn only_the_platforms_ask_whether_they_are_simulated() {
     for file in sources("harness") {
         let may_ask = permitted.iter().any(|path| file.ends_with(path));
         assert!(may_ask || !read(&file).contains("is_inside()"), "{} should use `Platform`", file.display());
+    }
+}
+
+#[test]
+fn only_the_seam_asks_for_the_operating_system() {
+    let mechanisms = ["harness/linux", "harness/snapshot/src/lib.rs", "harness/world/src/lib.rs"];
+    let users_of_world = [
+        "harness/core/cli/src/doctor/mod.rs",
+        "harness/core/cli/src/world.rs",
+        "harness/core/run/src/lib.rs",
+        "harness/core/run/src/programs",
+    ];
+    let for_programs_of_others = ["harness/core/src/api/mod.rs", "harness/core/src/lib.rs"];
+    let permitted = [&mechanisms[..], &users_of_world, &for_programs_of_others].concat();
+
+    for file in ["checkers", "workloads", "harness"].into_iter().flat_map(sources) {
+        let may_ask = permitted.iter().any(|path| file.starts_with(root().join(path)));
+        assert!(may_ask || !read(&file).contains("target_os"), "{} should use `grudge_linux`", file.display());
     }
 }

@@ -21,12 +21,14 @@ mod images;
 mod inheritance;
 mod installed;
 mod logs;
+#[cfg(target_os = "linux")]
 mod maelstrom;
 mod museum;
 mod nights;
 mod operators;
 mod own_code;
 mod own_system;
+#[cfg(target_os = "linux")]
 mod programs;
 mod protocols;
 mod reference;
@@ -39,6 +41,9 @@ mod sim;
 mod suite;
 mod usage;
 mod vagrant;
+#[cfg(not(target_os = "linux"))]
+mod without_linux;
 mod workloads;
+#[cfg(target_os = "linux")]
 mod zoo;
 mod zookeeper;

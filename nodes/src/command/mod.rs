@@ -186,9 +186,12 @@ impl NodeLine {
 fn run_process(serve: impl FnOnce(&tokio::runtime::Runtime) -> anyhow::Result<StopReason>) -> anyhow::Result<()> {
     log::to_stderr();
 
-    // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
-    let _ = nix::sys::prctl::set_thp_disable(true);
-    yield_to_running_processes();
+    #[cfg(target_os = "linux")]
+    {
+        // The allocator asks for huge pages, with which each barely used region takes 2 MB. A refusal only costs memory.
+        let _ = nix::sys::prctl::set_thp_disable(true);
+        yield_to_running_processes();
+    }
 
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -400,6 +403,7 @@ impl NodeArgs {
 
 /// Lets a running process go on when it wakes this one (`SCHED_BATCH`, see sched(7)). Where nodes and clients share
 /// processors, each request would otherwise interrupt its sender and be handled alone. A refusal only costs speed.
+#[cfg(target_os = "linux")]
 fn yield_to_running_processes() {
     use nix::libc::{SCHED_BATCH, SCHED_OTHER, sched_getscheduler, sched_param, sched_setscheduler};
     // SAFETY: the only pointer is to a value that outlives the call, which only reads it.

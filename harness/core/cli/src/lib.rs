@@ -10,7 +10,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{ArgAction, CommandFactory, Parser, Subcommand};
 use grudge_reports::terminal::{self, print_error};
-use grudge_testbed::console::exit::{Exit, Failure};
+use grudge_testbed::console::exit::{Exit, Failure, require_linux};
 use grudge_testbed::console::{heading, logging, program, width};
 use grudge_workloads::client::panic_is_contained;
 
@@ -192,6 +192,18 @@ enum Command {
     SweepScratch(world::SweepArgs),
 }
 
+impl Command {
+    /// Returns true if it is of use without Linux. Those that start runs refuse there all but those of state machines.
+    fn is_portable(&self) -> bool {
+        use Command::*;
+
+        let reads_files = matches!(self, Check(_) | History(_) | Plot(_) | Report(_) | Serve(_) | Export(_) | Prune(_));
+        let describes_grudge = matches!(self, List(_) | Show(_) | Completions(_) | Man(_));
+        let starts_runs = matches!(self, Sim(_) | Explore(_) | Replay(_) | Shrink(_) | Explain(_) | Suite(_) | Hunt(_));
+        reads_files || describes_grudge || starts_runs
+    }
+}
+
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
 #[must_use]
 pub fn command() -> clap::Command {
@@ -234,6 +246,10 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
 }
 
 fn dispatch(command: Command) -> Result<Exit, Failure> {
+    if !command.is_portable() {
+        require_linux("this command")?;
+    }
+
     match command {
         Command::Test(args) => test::run(&args),
         Command::Suite(args) => suite::run(&args),

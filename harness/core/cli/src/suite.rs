@@ -121,6 +121,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     }
 
     super::output::check_summary(args.output.summary.as_deref())?;
+    world.backend().check_machine()?;
     let earlier = args.output.earlier(&suite.name, args.shard.map(|_| suite.seed))?;
 
     if suite.when_missing == WhenMissing::Fail {

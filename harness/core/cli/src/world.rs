@@ -33,11 +33,11 @@ pub(super) struct SweepArgs {
     folder: PathBuf,
 }
 
-#[cfg_attr(not(feature = "programs"), expect(unused_variables))]
+#[cfg_attr(not(all(feature = "programs", target_os = "linux")), expect(unused_variables))]
 pub(super) fn run(args: &WorldArgs) -> Result<Exit, Failure> {
     programs::check_built()?;
 
-    #[cfg(feature = "programs")]
+    #[cfg(all(feature = "programs", target_os = "linux"))]
     programs::supervisor::run(&args.order)?;
     Ok(Exit::Valid)
 }

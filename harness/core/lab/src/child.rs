@@ -12,6 +12,7 @@ use std::process::{Child, ExitStatus, Output};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
+use grudge_linux::kernel::prctl;
 use grudge_run::runner::recovery;
 use grudge_run::scratch::{Purpose, Scratch};
 use grudge_run::{FinishedRun, subprocess};
@@ -19,7 +20,6 @@ use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::logging;
 use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::{self, RunFolder};
-use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -191,6 +191,8 @@ impl Lab {
     /// # Errors
     /// That of the campaign, or the lab itself cannot work.
     pub fn run(&mut self, campaign: &mut impl Campaign, budget: Budget) -> Result<(), Failure> {
+        self.world().backend().check_machine()?;
+
         match &mut self.engine {
             Engine::Simulator(simulator) => simulator.run(campaign, budget),
             Engine::Clusters(clusters) => clusters.run(campaign, budget),

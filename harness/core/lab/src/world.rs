@@ -108,6 +108,8 @@ impl World {
 impl World {
     /// Installs what the nodes of a system need here, and fails if anything is missing then.
     pub fn install(self, system: &System) -> Result<(), Failure> {
+        self.0.check_machine()?;
+
         if self.0.has_local_processes() {
             system.installation().install()?;
             system.installation().check()?;

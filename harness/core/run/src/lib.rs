@@ -15,8 +15,8 @@
 //!
 //! A [simulated run](sim) needs no sandbox, and any number of them can run on the threads of one process.
 #![allow(missing_docs, reason = "most items are public only for the other crates of the harness")]
-// Some code serves only what a feature adds.
-#![cfg_attr(not(all(feature = "hosts", feature = "replicas")), allow(dead_code, unused_imports))]
+// Some code serves only what a feature or Linux adds.
+#![cfg_attr(not(all(feature = "hosts", feature = "replicas", target_os = "linux")), allow(dead_code, unused_imports))]
 
 pub mod client_programs;
 mod deployment;
@@ -71,6 +71,8 @@ pub fn test_with(
     deployment: Deployment,
     store: &Path,
 ) -> Result<FinishedRun, Failure> {
+    deployment.backend().check_machine()?;
+
     let (system, _) = PreparedRun::check(&spec, &deployment)?;
     session::in_sandbox_for(&system, deployment.network(), |stop| async move {
         // Hosts try their faults themselves.

@@ -12,12 +12,12 @@ use std::sync::{LazyLock, OnceLock};
 use std::{env, fmt, fs};
 
 use grudge_checkers::verdict::Verdict;
+use grudge_linux::kernel::prctl;
 use grudge_reports::{Results, terminal};
 use grudge_run::subprocess;
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::store::RunFolder;
 use grudge_workloads::client::own::Error;
-use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
 use super::Harness;

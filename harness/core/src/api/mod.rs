@@ -145,7 +145,8 @@ macro_rules! main {
             }
 
             #[used]
-            #[unsafe(link_section = ".init_array")]
+            #[cfg_attr(target_os = "linux", unsafe(link_section = ".init_array"))]
+            #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func,mod_init_funcs"))]
             static BEFORE_MAIN: extern "C" fn() = before_main;
         };
     };

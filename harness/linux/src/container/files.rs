@@ -13,13 +13,13 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use nix::libc;
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::statvfs;
-use procfs::process::Process;
 
 use super::Machine;
 use crate::disk::{FILE_SYSTEM_NAME, Layer, MACHINE_FOLDER};
+use crate::kernel::O_PATH;
+use crate::kernel::mount::{MntFlags, MsFlags, mount, umount2};
+use crate::kernel::procfs::process::Process;
 use crate::{sandbox, simulation};
 
 pub(super) const HOSTS: &str = "/etc/hosts";
@@ -237,7 +237,7 @@ pub(super) fn overlay(folder: &Path, layer: &Layer, place: &Path, machine: &Mach
     fs::create_dir_all(&work)?;
 
     // Descriptors stand for the folders, since colons and commas in a name would end an option.
-    let open = |path: &Path| File::options().read(true).custom_flags(libc::O_PATH).open(path);
+    let open = |path: &Path| File::options().read(true).custom_flags(O_PATH).open(path);
     let folders = [("lowerdir", open(folder)?), ("upperdir", open(&layer.upper)?), ("workdir", open(&work)?)];
     let options = folders.iter().map(|(key, folder)| format!("{key}=/proc/self/fd/{},", folder.as_raw_fd()));
 
@@ -317,6 +317,6 @@ pub(super) fn mount_memory(place: &Path) -> io::Result<()> {
 pub(super) fn make_read_only(place: &Path) -> io::Result<()> {
     // The flags that the machine has set cannot be cleared.
     let locked = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    let kept = MsFlags::from_bits_truncate(statvfs(place)?.flags().bits()) & locked;
+    let kept = MsFlags::from_bits_truncate(statvfs(place)?.flags().bits()).intersection(locked);
     Ok(mount(NOTHING, place, NOTHING, kept | MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY, NOTHING)?)
 }

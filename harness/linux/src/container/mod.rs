@@ -18,16 +18,28 @@ mod copy;
 mod files;
 mod given_files;
 mod image;
-mod init;
-pub mod limits;
-mod logs;
 mod output;
-mod own_kills;
-mod privileges;
 mod scratch;
 mod shared;
 mod status;
 pub mod user;
+
+cfg_select! {
+    target_os = "linux" => {
+        mod change_of_user;
+        mod init;
+        pub mod limits;
+        mod logs;
+        mod own_kills;
+        mod privileges;
+
+        pub use init::run;
+        pub use own_kills::OwnKills;
+    }
+    _ => {
+        pub use crate::elsewhere::container::*;
+    }
+}
 
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
@@ -40,22 +52,20 @@ use std::thread;
 use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use procfs::ProcResult;
-use procfs::process::{ProcState, Process, Task, all_processes};
 use serde::{Deserialize, Serialize};
 use tokio::process::{Child, Command};
 use tokio::runtime::Handle;
 
+use crate::kernel::procfs::ProcResult;
+use crate::kernel::procfs::process::{ProcState, Process, Task, all_processes};
+use crate::kernel::sched::{CloneFlags, setns, unshare};
 use crate::sandbox;
 pub(crate) use files::{bind, detach};
 pub use given_files::GivenFile;
 pub use image::{Image, Mount};
-pub use init::run;
 pub use output::OutputCopy;
-pub use own_kills::OwnKills;
 pub use scratch::Scratch;
 pub use shared::SharedMount;
 pub use status::{describe_exit, is_crash_signal};

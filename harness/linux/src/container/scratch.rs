@@ -5,10 +5,9 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use nix::mount::{MsFlags, mount};
-
 use super::Machine;
 use super::files::{HOSTS, bind, detach};
+use crate::kernel::mount::{MsFlags, mount};
 use crate::sandbox;
 
 /// A folder in memory with a folder for each node. Removed when dropped.

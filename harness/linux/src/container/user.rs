@@ -7,23 +7,18 @@ use std::os::unix::fs::lchown;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use nix::sched::{CloneFlags, unshare};
-use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
-use rustix::thread::{
-    CapabilitiesSecureBits, CapabilitySet, CapabilitySets, capabilities, configure_capability_in_ambient_set,
-    set_capabilities, set_capabilities_secure_bits,
-};
+use nix::unistd::Gid;
 
 /// A user of this machine, or of an image.
 #[derive(Clone)]
 pub struct User {
-    uid: u32,
-    gid: u32,
+    pub(super) uid: u32,
+    pub(super) gid: u32,
     /// The further groups that list it as a member.
-    groups: Vec<Gid>,
+    pub(super) groups: Vec<Gid>,
     home: PathBuf,
     /// Set if the user exists in this user namespace.
-    mapped: bool,
+    pub(super) mapped: bool,
 }
 
 /// Reads the entries of `/etc/passwd` or `/etc/group`. A static binary cannot use the name service of the C library.
@@ -108,28 +103,5 @@ impl User {
     /// Makes the user the owner of a file or folder.
     pub(super) fn own(&self, path: &Path) -> io::Result<()> {
         if self.mapped && !self.is_root() { lchown(path, Some(self.uid), Some(self.gid)) } else { Ok(()) }
-    }
-
-    /// Changes the calling process, which has one thread, to this user.
-    pub(super) fn assume(&self) -> io::Result<()> {
-        if !self.mapped {
-            unshare(CloneFlags::CLONE_NEWUSER)?;
-            fs::write("/proc/self/setgroups", "deny")?;
-            fs::write("/proc/self/gid_map", format!("{} 0 1", self.gid))?;
-            return fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid));
-        }
-
-        // The run may lie in a home folder that the user cannot enter, so it keeps the capability to pass. Without this
-        // bit, access(2) would ignore the capability.
-        set_capabilities_secure_bits(CapabilitiesSecureBits::NO_SETUID_FIXUP)?;
-        setgroups(&self.groups)?;
-        setgid(Gid::from_raw(self.gid))?;
-        setuid(Uid::from_raw(self.uid))?;
-
-        // Docker grants only the wider one of the two by default.
-        let narrow = capabilities(None)?.permitted.contains(CapabilitySet::DAC_READ_SEARCH);
-        let kept = if narrow { CapabilitySet::DAC_READ_SEARCH } else { CapabilitySet::DAC_OVERRIDE };
-        set_capabilities(None, CapabilitySets { effective: kept, permitted: kept, inheritable: kept })?;
-        Ok(configure_capability_in_ambient_set(kept, true)?)
     }
 }

@@ -12,7 +12,7 @@ const FILES: &str = "files";
 
 /// The mode of a file that stands for a whiteout, by which an overlay hides a file of its lower layer. A real one is a
 /// device, which the folder underneath refuses if it lies on an overlay itself, as in a container.
-pub(super) const WHITEOUT: u32 = SFlag::S_IFIFO.bits() | nix::libc::S_ISVTX;
+pub(super) const WHITEOUT: nix::libc::mode_t = SFlag::S_IFIFO.bits() | nix::libc::S_ISVTX;
 
 /// The folders of one overlay.
 pub struct Layer {

@@ -57,29 +57,44 @@
 //! `O_TMPFILE`, `FALLOC_FL_COLLAPSE_RANGE`, `FALLOC_FL_INSERT_RANGE` (all EOPNOTSUPP).
 //! Access control lists are rejected here (EOPNOTSUPP).
 
-#[cfg(feature = "disks")]
-mod attributes;
-mod damage;
+mod damage_order;
 mod defect;
-mod dirty_pages;
-mod extents;
-#[cfg(feature = "disks")]
-mod filesystem;
 mod gate;
 mod harness_file;
 mod layers;
-mod mapped_pages;
 mod mount;
-mod name_journal;
 mod pattern;
 mod probe;
-#[cfg(feature = "disks")]
-mod server;
-mod simulated;
-mod state;
-pub mod sync_calls;
-#[cfg(test)]
-mod tests;
+
+cfg_select! {
+    target_os = "linux" => {
+        #[cfg(feature = "disks")]
+        mod attributes;
+        mod damage;
+        mod dirty_pages;
+        mod extents;
+        #[cfg(feature = "disks")]
+        mod filesystem;
+        mod mapped_pages;
+        mod name_journal;
+        #[cfg(feature = "disks")]
+        mod server;
+        mod simulated;
+        mod state;
+        pub mod sync_calls;
+        #[cfg(test)]
+        mod tests;
+
+        pub use mapped_pages::MappedId;
+        #[cfg(feature = "disks")]
+        pub use server::serve;
+        pub use simulated::{DiskFile, DiskPath, SimulatedDisk};
+        pub use sync_calls::SyncInterceptor;
+    }
+    _ => {
+        pub use crate::elsewhere::disk::*;
+    }
+}
 
 use std::io;
 use std::path::PathBuf;
@@ -88,18 +103,13 @@ use std::time::Duration;
 use nix::errno::Errno;
 use serde::{Deserialize, Serialize};
 
-pub use damage::{DamageOrder, FileChange, FileChoice, FileDamage};
+pub use damage_order::{DamageOrder, FileChange, FileChoice, FileDamage};
 pub use defect::{DiskDefect, DiskDefects};
 pub use gate::{FileCall, FileEvent, Moment, Watch};
 pub use layers::{Layer, MACHINE_FOLDER};
-pub use mapped_pages::MappedId;
 pub use mount::{Disk, DiskError};
 pub use pattern::FilePattern;
 pub use probe::{DefectEnd, DiskProbe};
-#[cfg(feature = "disks")]
-pub use server::serve;
-pub use simulated::{DiskFile, DiskPath, SimulatedDisk};
-pub use sync_calls::SyncInterceptor;
 
 /// Whether this build has the file system.
 pub const IS_BUILT: bool = cfg!(feature = "disks");

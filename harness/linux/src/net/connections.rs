@@ -19,16 +19,8 @@ use netlink_sys::Socket;
 use nix::libc;
 
 use super::address::index;
-use super::netlink;
-use super::veth::{inside, ipv4_of};
-
-/// Result of resetting connections.
-pub struct Resets {
-    /// The connections that were destroyed, each once: `n1:40312→n2:2380`.
-    pub destroyed: Vec<String>,
-    /// Those of them that still exist afterwards.
-    pub left: Vec<String>,
-}
+use super::veth::ipv4_of;
+use super::{Resets, inside, netlink};
 
 /// One end of a connection. The kernel's cookie in `id` distinguishes it from a later one between the same ports.
 #[derive(Clone, PartialEq)]

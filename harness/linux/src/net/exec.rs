@@ -1,10 +1,8 @@
-//! External programs that change the network: found, and run with commands on their standard input in a namespace.
+//! External programs that change the network: found, and run with commands on their standard input.
 
-use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use nix::sched::{CloneFlags, setns};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
@@ -38,17 +36,6 @@ pub(super) async fn feed(mut command: Command, commands: &str) -> Result<(), Str
             let said = String::from_utf8_lossy(&output.stderr);
             Err(format!("{}: {}", output.status, said.trim().lines().next().unwrap_or_default()))
         }
-    }
-}
-
-/// Makes a command start in that network namespace, which must stay open until the command was spawned.
-pub fn enter_namespace(command: &mut Command, namespace: BorrowedFd<'_>) {
-    let namespace = namespace.as_raw_fd();
-    // SAFETY: between fork and exec only setns is called, a plain system call; the descriptor is open by contract.
-    unsafe {
-        command.pre_exec(move || {
-            setns(BorrowedFd::borrow_raw(namespace), CloneFlags::CLONE_NEWNET).map_err(std::io::Error::from)
-        });
     }
 }
 

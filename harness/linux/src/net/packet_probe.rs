@@ -9,6 +9,8 @@ use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::address::Link;
+
 /// The shortest payload of a packet.
 pub const MIN_PAYLOAD: usize = 64;
 /// The length of an IP header.
@@ -23,6 +25,18 @@ pub struct Burst {
     pub bytes: usize,
     /// Longest time that the link may hold a packet up.
     pub held_up: Duration,
+}
+
+/// The measurement of each link.
+pub type Samples = BTreeMap<Link, Sample>;
+
+/// The time at which a sample ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Wait {
+    /// When each packet has arrived or is lost.
+    ForAll,
+    /// When each packet has arrived, is lost, or is known to be held up.
+    Briefly,
 }
 
 /// Measurement of a burst.

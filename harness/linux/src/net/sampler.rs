@@ -21,7 +21,7 @@ use super::address::{EXEMPT, LAST, Link, PROBE_PROTOCOL, address_of, party};
 use super::error::NetError;
 use super::packet_probe::{Burst, BurstArrivals, HEADER, MIN_PAYLOAD, ProbePayload, Role, Sample, opened};
 use super::switch::{PacketCounters, Switch, enlarge_buffer};
-use super::veth::inside;
+use super::{Samples, Wait, inside};
 
 /// Number of packets sent before those that have arrived are read.
 const BATCH: u32 = 32;
@@ -39,18 +39,6 @@ const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 static ROUNDS: AtomicU64 = AtomicU64::new(1);
 /// The number of brief samples that are being taken. The end of a fault may wait for one, so long samples give way.
 static BRIEF_SAMPLES: AtomicUsize = AtomicUsize::new(0);
-
-/// The measurement of each link.
-pub type Samples = BTreeMap<Link, Sample>;
-
-/// The time at which a sample ends.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Wait {
-    /// When each packet has arrived or is lost.
-    ForAll,
-    /// When each packet has arrived, is lost, or is known to be held up.
-    Briefly,
-}
 
 /// Measures a network until its next change.
 #[derive(Clone)]

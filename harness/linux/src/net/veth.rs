@@ -1,12 +1,11 @@
 //! Namespaces, the bridge, and the veth pairs between them.
 
 use std::fs::{self, File};
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::thread;
 
-use nix::sched::{CloneFlags, setns, unshare};
+use nix::sched::{CloneFlags, unshare};
 use tokio::runtime;
 
 use super::address::{HUB, address, party};
@@ -107,15 +106,6 @@ impl Bridge {
 /// Returns the name of a node, and of the bridge's port to it.
 fn port(node: usize) -> String {
     format!("n{}", node + 1)
-}
-
-/// Runs a task on a thread of its own in that namespace; sockets made there stay there.
-pub fn inside<T: Send>(namespace: BorrowedFd<'_>, task: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
-    let entered = || {
-        setns(namespace, CloneFlags::CLONE_NEWNET)?;
-        task()
-    };
-    thread::scope(|scope| scope.spawn(entered).join()).expect("what is done in a namespace does not panic")
 }
 
 /// Creates a namespace on the bridge for each of `count` nodes.

@@ -64,6 +64,13 @@ impl Failure {
     }
 }
 
+/// Refuses something that needs Linux, on any other system.
+pub fn require_linux(what: &str) -> Result<(), Failure> {
+    if grudge_linux::IS_LINUX { Ok(()) } else { Err(Failure::BadArguments(format!("{what} {NEEDS_LINUX}"))) }
+}
+
+const NEEDS_LINUX: &str = "needs Linux: run it in a virtual machine or a container, as docs/platforms.md shows";
+
 /// Returns the advice for a build that lacks a feature.
 pub fn how_to_build_with(feature: &str) -> String {
     format!("build it with the feature `{feature}` of the crate `grudge`")

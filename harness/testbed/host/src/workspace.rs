@@ -8,10 +8,10 @@
 //! folder. The name belongs to the network namespace, as the rules do.
 
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 
+use grudge_linux::kernel::SocketAddrExt;
 use grudge_linux::locked_folder::LockedFolder;
 use grudge_linux::net::HostFirewall;
 use grudge_linux::sandbox::{self, Network, SandboxError};

@@ -235,6 +235,6 @@ fn mark_complete(folder: &Path, package: &Package) -> std::io::Result<()> {
     grudge_linux::files::open_folders(folder)?;
 
     // After a loss of power, the mark must not stand for files that are empty.
-    nix::unistd::syncfs(File::open(folder)?)?;
+    grudge_linux::kernel::syncfs(File::open(folder)?)?;
     fs::write(folder.join(MARK), format!("{package}\n"))
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use grudge_console::names::shortened;
 use grudge_console::status::ThreadlessStatus;
-use nix::sys::prctl;
+use grudge_linux::kernel::prctl;
 use nix::sys::signal::Signal;
 
 use super::cache;

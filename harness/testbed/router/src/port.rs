@@ -8,8 +8,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use grudge_console::names::shortened;
+use grudge_linux::kernel::sched::{CloneFlags, setns};
 use grudge_linux::tasks;
-use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe;

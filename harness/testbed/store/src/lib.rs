@@ -274,9 +274,9 @@ const MIN_FREE_BYTES: u64 = 1 << 20;
 /// # Errors
 /// The disk is full; the message says how to fix it.
 pub fn ensure_free_space(path: &Path) -> Result<()> {
-    let disk = nix::sys::statvfs::statvfs(path)
-        .with_context(|| format!("cannot read the free space of {}", path.display()))?;
-    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
+    let disk =
+        rustix::fs::statvfs(path).with_context(|| format!("cannot read the free space of {}", path.display()))?;
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     anyhow::ensure!(free >= MIN_FREE_BYTES, "no space left for {}: {ADVICE}", path.display());
     Ok(())
 }

@@ -10,6 +10,7 @@ use grudge_checkers::judgement::{Decider, Judgement};
 use grudge_checkers::log_check::{ClockOffset, StrategyName};
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify::Proof;
+use grudge_linux::kernel::peak_memory;
 use grudge_reports::{CheckRecord, terminal};
 use grudge_testbed::console::text::escaped;
 use grudge_testbed::finding::Finding;
@@ -160,7 +161,7 @@ impl CheckedHistory {
 
     /// Adds the time that the check has taken, and the memory so far.
     pub(super) fn after(self, took: Duration) -> CheckedHistory {
-        CheckedHistory { seconds: took.as_secs_f64(), peak_memory_bytes: peak_memory(), ..self }
+        CheckedHistory { seconds: took.as_secs_f64(), peak_memory_bytes: peak_memory().unwrap_or(0), ..self }
     }
 
     pub(super) fn to_text(&self) -> String {
@@ -237,10 +238,4 @@ pub(super) fn summary(all: &[CheckedHistory]) -> String {
 
 fn megabytes(bytes: u64) -> String {
     format!("{:.0} MB", bytes as f64 / 1e6)
-}
-
-/// Returns the peak memory of this process in bytes; 0 if unknown.
-fn peak_memory() -> u64 {
-    let status = procfs::process::Process::myself().and_then(|process| process.status());
-    status.ok().and_then(|status| status.vmhwm).unwrap_or(0) * 1024
 }

@@ -6,8 +6,9 @@
 use std::path::Path;
 
 use grudge_checkers::linearizability::Limits;
+use grudge_linux::kernel::procfs;
+use grudge_linux::kernel::procfs::process::Process;
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
-use procfs::process::Process;
 
 const CGROUPS: &str = "/sys/fs/cgroup";
 

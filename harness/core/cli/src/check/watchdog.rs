@@ -6,7 +6,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use grudge_linux::mutex;
+use grudge_linux::{kernel, mutex};
 
 use super::watching::watched;
 
@@ -59,8 +59,7 @@ impl Watchdog {
 
         let memory = self.memory?;
         let most = (memory as u64).saturating_add(memory as u64 / 10).max(MIN_BYTES);
-        let status = procfs::process::Process::myself().and_then(|process| process.statm()).ok()?;
-        if status.resident * procfs::page_size() <= most {
+        if kernel::resident_memory()? <= most {
             return None;
         }
         Some(format!(

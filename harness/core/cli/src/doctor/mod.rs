@@ -79,7 +79,7 @@ fn for_want_of(other: &str) -> CapabilityState {
 
 /// Tries whether programs can be simulated.
 fn simulation() -> CapabilityState {
-    #[cfg(feature = "programs")]
+    #[cfg(all(feature = "programs", target_os = "linux"))]
     if let Ok(state) = std::thread::spawn(programs::supervisor::examine).join() {
         return state;
     }

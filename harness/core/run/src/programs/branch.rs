@@ -60,7 +60,7 @@ pub(crate) fn before_steps(scheduler: FaultScheduler, folder: &RunFolder) -> Fau
 }
 
 /// Tells the harness of the run in a folder where it has to leave its test, if anywhere.
-#[cfg(feature = "programs")]
+#[cfg(all(feature = "programs", target_os = "linux"))]
 pub(crate) fn announce(folder: &Path, branch: Option<Branch>) -> anyhow::Result<()> {
     let file = folder.join(WORLD).join(DEPARTURE);
     if branch.is_some() || file.exists() {

@@ -25,7 +25,7 @@ mod inputs;
 pub mod order;
 mod progress;
 mod study;
-#[cfg(feature = "programs")]
+#[cfg(all(feature = "programs", target_os = "linux"))]
 pub mod supervisor;
 pub mod trunks;
 
@@ -41,6 +41,7 @@ use environment::Variables;
 use grudge_checkers::history::{History, csv};
 use grudge_checkers::verdict::Verdict;
 use grudge_linux::inheritance;
+use grudge_linux::kernel::prctl;
 use grudge_reports::{CheckRecord, Environment, Results, RowResult, WorldRecord};
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
@@ -51,7 +52,6 @@ use grudge_testbed::spec::exhibit::ExhibitFiles;
 use grudge_testbed::store::{self, RunFolder, SYSTEM_CALLS, WORLD};
 use grudge_testbed::system::System;
 use jiff::Timestamp;
-use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use order::{Inspection, Order, Report};
@@ -85,6 +85,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Returns the failure of a build that cannot simulate programs, if this is one.
 pub fn check_built() -> Result<(), Failure> {
+    BackendKind::Programs.check_machine()?;
     if cfg!(feature = "programs") { Ok(()) } else { Err(Failure::left_out("the simulation of programs", "programs")) }
 }
 

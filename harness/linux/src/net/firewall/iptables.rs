@@ -15,8 +15,8 @@ use tokio::process::Command;
 
 use crate::net::address::{Links, address_of};
 use crate::net::error::NetError;
-use crate::net::exec;
 use crate::net::veth::{NodeNamespace, global, hardware, link_local};
+use crate::net::{enter_namespace, exec};
 use crate::tasks::join_all;
 
 /// The infixes of the programs' names. The variants use different parts of the kernel, which may have either. Some
@@ -109,7 +109,7 @@ async fn restore(program: &Path, text: String, node: Option<&NodeNamespace>) -> 
     let mut command = Command::new(program);
     command.envs([PRIVATE_LOCK]);
     if let Some(node) = node {
-        exec::enter_namespace(&mut command, node.namespace.as_fd());
+        enter_namespace(&mut command, node.namespace.as_fd());
     }
 
     let place = node.map_or("the clients' network", |node| node.name.as_str());

@@ -16,17 +16,24 @@
 //! [`core`] decides and has no clock; [`driver`] is the thread. The socket and the thread end with the harness.
 
 pub mod core;
-mod driver;
 pub mod frame;
-mod ports;
-mod socket;
+
+cfg_select! {
+    target_os = "linux" => {
+        mod driver;
+        mod ports;
+        mod socket;
+
+        pub(super) use driver::{RunningSwitch, Switch};
+        pub(super) use ports::Ports;
+        pub(super) use socket::enlarge_buffer;
+    }
+    _ => {}
+}
 
 use std::time::Duration;
 
 pub use core::{BUCKET, HELD_BACK, PacketCounters, QUEUE};
-pub(super) use driver::{RunningSwitch, Switch};
-pub(super) use ports::Ports;
-pub(super) use socket::enlarge_buffer;
 
 /// Packet faults of one directed link; none by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -20,6 +20,8 @@ use grudge_linux::clock::{
 use grudge_linux::container::limits::try_data_limit;
 use grudge_linux::disk::{self, Disk};
 use grudge_linux::grants::{self, Capability, Grant};
+use grudge_linux::kernel::procfs::process::Process;
+use grudge_linux::kernel::ptrace;
 use grudge_linux::net::find_restore;
 use grudge_linux::sandbox::{self, Network, Privilege, Refusal};
 use grudge_linux::thread_stopper::ThreadStopper;
@@ -27,7 +29,6 @@ use grudge_linux::traceless;
 use grudge_system::{System, SystemError};
 pub use network::{network, packets, partitions, resets};
 use nix::errno::Errno;
-use nix::sys::ptrace;
 use nix::sys::signal::Signal;
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::Pid;
@@ -204,7 +205,7 @@ fn iptables() -> CapabilityState {
 
 /// Checks that process states can be read from `/proc`, as the receipts of faults need it.
 pub(crate) fn stops() -> CapabilityState {
-    match procfs::process::Process::myself().and_then(|myself| myself.stat()) {
+    match Process::myself().and_then(|myself| myself.stat()) {
         Ok(_) => CapabilityState::ok("signals, with thread states read from /proc"),
         Err(error) => CapabilityState::missing(format!("cannot read /proc: {error}"), "mount -t proc proc /proc"),
     }

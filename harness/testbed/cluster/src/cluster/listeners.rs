@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use procfs::net::TcpState;
-use procfs::process::Process;
+use grudge_linux::kernel::procfs::net::TcpState;
+use grudge_linux::kernel::procfs::process::Process;
 
 use super::ClusterError;
 use super::process::NodeProcess;

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use grudge_linux::container::{self, Container, Ended, Machine, OwnKills, Started, describe_exit};
 use grudge_linux::disk::Disk;
+use grudge_linux::kernel::procfs::ProcResult;
 use grudge_linux::mutex::lock;
 use grudge_linux::tasks;
 use grudge_system::SecretMask;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use procfs::ProcResult;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

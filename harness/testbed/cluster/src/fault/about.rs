@@ -1,5 +1,7 @@
 //! Facts about a kind of fault, and the backends that can inject it.
 
+use grudge_console::exit::{Failure, require_linux};
+
 use crate::cluster::Preparation;
 
 /// The environment in which the nodes of a cluster run.
@@ -36,6 +38,15 @@ impl BackendKind {
     /// Returns true if its nodes are processes of this machine, in real or in simulated time.
     pub fn has_local_processes(self) -> bool {
         matches!(self, BackendKind::Processes | BackendKind::Programs)
+    }
+
+    /// Refuses its runs if the operating system of this machine cannot have them.
+    pub fn check_machine(self) -> Result<(), Failure> {
+        match self {
+            BackendKind::Simulation => Ok(()),
+            BackendKind::Programs => require_linux("the simulation of programs"),
+            BackendKind::Processes | BackendKind::Hosts => require_linux("a run on real processes"),
+        }
     }
 
     /// Returns the end of a sentence about something that this backend lacks.

@@ -11,9 +11,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 use grudge_console::names::value_name;
+use grudge_linux::kernel::procfs::process::{ProcState, Process};
 use grudge_nodes_core::replica::failpoint::Failpoint;
 use nix::sys::signal::Signal;
-use procfs::process::{ProcState, Process};
 use tokio::time::{Instant, sleep};
 
 use super::{FaultError, ProcessState, processes};

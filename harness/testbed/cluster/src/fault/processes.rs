@@ -4,10 +4,10 @@ use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, Instant};
 
 use grudge_linux::container::{describe_exit, threads};
+use grudge_linux::kernel::procfs::process::{ProcState, Task};
 use grudge_linux::tasks::join_all;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use procfs::process::{ProcState, Task};
 use tokio::time::{sleep, timeout};
 
 use super::{FaultError, ProcessState};

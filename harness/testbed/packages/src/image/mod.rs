@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use engine::Engine;
-use grudge_linux::{rooted, sandbox};
+use grudge_linux::{kernel, rooted, sandbox};
 use grudge_store::json;
 pub use manifest::HealthCheck;
 use manifest::{ImageConfig, LISTS, Manifest};
@@ -206,7 +206,7 @@ fn unpack(manifest: &Manifest, image: &UnpackedImage) -> Result<()> {
     applied?;
 
     // After a loss of power, the mark must not stand for files that are empty.
-    nix::unistd::syncfs(File::open(&folder)?)?;
+    kernel::syncfs(File::open(&folder)?)?;
     fs::write(folder.join(MARK), "").with_context(|| cache::unwritable(&folder))
 }
 

@@ -14,7 +14,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use nix::sys::socket::{setsockopt, sockopt};
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -31,6 +30,7 @@ use crate::runtime::limits::PEER_QUEUE;
 use crate::runtime::tasks::{self, spawn_in};
 
 /// Time without an acknowledgement after which a connection is closed.
+#[cfg(target_os = "linux")]
 const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between the starts of two attempts to connect.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -338,8 +338,15 @@ fn append<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
 /// Sends small frames at once, and lets the kernel close a connection whose data is not acknowledged.
 fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let ack_timeout = u32::try_from(ACK_TIMEOUT.as_millis()).expect("a short time");
-    setsockopt(stream, sockopt::TcpUserTimeout, &ack_timeout).map_err(io::Error::from)
+
+    #[cfg(target_os = "linux")]
+    {
+        use nix::sys::socket::{setsockopt, sockopt};
+
+        let ack_timeout = u32::try_from(ACK_TIMEOUT.as_millis()).expect("a short time");
+        setsockopt(stream, sockopt::TcpUserTimeout, &ack_timeout)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

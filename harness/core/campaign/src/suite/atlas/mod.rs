@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use grudge_lab::{self as lab, Budget, Lab};
+use grudge_linux::kernel::procfs::{CpuInfo, Current, KernelVersion, Meminfo};
 use grudge_reports::Results;
 use grudge_run::runner::history_file;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::status::StatusLine;
 use grudge_testbed::store::{self, RunFolder};
 use grudge_testbed::system::SystemRef;
-use procfs::{CpuInfo, Current, KernelVersion, Meminfo};
 use serde::{Deserialize, Serialize};
 
 use self::measure::AtlasRow;

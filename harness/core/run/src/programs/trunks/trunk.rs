@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 
 use anyhow::{Context, Result, bail};
+use grudge_linux::kernel::{PidfdFlags, pidfd_open, pidfd_send_signal};
 use grudge_linux::simulation::BranchPoint;
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::stop::Stop;
@@ -16,7 +17,7 @@ use grudge_testbed::spec::{Past, TestSpec};
 use grudge_testbed::store::{RunFolder, WORLD};
 use grudge_testbed::system::System;
 use jiff::Timestamp;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, Signal};
 
 use super::protocol::{self, Command, Event, Growth};
 use crate::programs::order::Order;

@@ -7,10 +7,10 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use grudge_linux::grants::{Capability, Grant};
+use grudge_linux::kernel::sched::{CloneFlags, unshare};
 use grudge_linux::net::{
     self, Burst, GRANT_NET_ADMIN, HEADER, LinkConditions, MIN_PAYLOAD, NO_NET_ADMIN, Net, NetError, Wait,
 };
-use nix::sched::{CloneFlags, unshare};
 
 use super::CapabilityState;
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use grudge_linux::container::describe_exit;
+use grudge_linux::kernel::procfs::process::{FDInfo, FDTarget, Process};
 use nix::sys::signal::Signal;
-use procfs::process::{FDInfo, FDTarget};
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -327,7 +327,7 @@ impl HitClient {
         let process = self.slot.process().ok_or_else(|| FaultError::no_receipt(fault, self.ended()))?;
         let mut inodes = BTreeSet::new();
         for pid in process.pids().map_err(|cause| FaultError::failed(fault, cause))? {
-            let open = procfs::process::Process::new(pid).and_then(|process| process.fd());
+            let open = Process::new(pid).and_then(|process| process.fd());
             let sockets = open.map_err(|cause| FaultError::failed(fault, cause))?.flatten().filter_map(socket);
             inodes.extend(sockets);
         }

@@ -16,8 +16,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::FutureExt;
 use grudge_linux::container::threads;
+use grudge_linux::kernel::procfs::process::{ProcState, Process, Task};
 use grudge_linux::tasks::{self, join_all, try_join_all};
-use procfs::process::{ProcState, Task};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -297,7 +297,7 @@ fn share(of: Duration, percent: u8) -> Duration {
 
 /// Returns the CPU time that all threads of these processes have used. That of ended threads is lost.
 fn used(processes: &[i32]) -> Duration {
-    let tasks = processes.iter().filter_map(|pid| procfs::process::Process::new(*pid).ok()?.tasks().ok());
+    let tasks = processes.iter().filter_map(|pid| Process::new(*pid).ok()?.tasks().ok());
     let nanos = |task: Task| Some(task.schedstat().ok()?.sum_exec_runtime);
     Duration::from_nanos(tasks.flatten().flatten().filter_map(nanos).sum())
 }

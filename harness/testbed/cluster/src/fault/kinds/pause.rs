@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use grudge_linux::container::threads;
+use grudge_linux::kernel::procfs::process::ProcState;
 use grudge_linux::tasks::{join_all, try_join_all};
 use nix::sys::signal::Signal;
-use procfs::process::ProcState;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;

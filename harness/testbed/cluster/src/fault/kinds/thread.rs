@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use grudge_linux::container::threads;
+use grudge_linux::kernel::procfs::process::{ProcState, Process, Status, Task};
 use grudge_linux::tasks::{join_all, try_join_all};
 use grudge_linux::thread_stopper::ThreadStopper;
-use procfs::process::{ProcState, Process, Status, Task};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@ use grudge_linux::clock::{
     ClockCommand, ClockReadOptions, ClockRequest, ClockSettings, OffsetStarts, ProcessClocks, ThreadAtChange,
     WholeNode, ask_with_nodes,
 };
-use procfs::process::{Process, Stat};
+use grudge_linux::kernel::procfs::process::{Process, Stat};
 use tokio::time::sleep;
 
 use super::reading::assess;

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use grudge_linux::clock::{
     ClockCommand, ClockReadOptions, ClockRequest, OffsetFn, TimedWait, ask, monotonic, time_of_day, timed_waits,
 };
+use grudge_linux::kernel::procfs::process::ProcState;
 use grudge_linux::resting_thread::state_of;
 use grudge_linux::tasks;
-use procfs::process::ProcState;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
