@@ -32,6 +32,7 @@ mod own_system;
 mod programs;
 mod protocols;
 mod reference;
+#[cfg(target_os = "linux")]
 mod released_paths;
 mod releases;
 mod reports;
