@@ -15,6 +15,9 @@ use syscalls::Sysno;
 
 use super::Info;
 
+/// The fourth argument, which only signalfd(2) has.
+const NO_FLAGS: u64 = 0;
+
 pub(super) enum Anonymous {
     Counter,
     Timer,
@@ -66,7 +69,7 @@ impl Anonymous {
         };
 
         // SAFETY: the only pointer leads to a set of signals, and each of these calls returns a new descriptor.
-        unsafe { Ok(OwnedFd::from_raw_fd(Errno::result(libc::syscall(call.id().into(), a, b, c))? as RawFd)) }
+        unsafe { Ok(OwnedFd::from_raw_fd(Errno::result(libc::syscall(call.id().into(), a, b, c, NO_FLAGS))? as RawFd)) }
     }
 
     /// Lets an epoll watch the descriptors of the tracer again, once those are restored.
