@@ -10,6 +10,10 @@ use grudge_world::{End, Halt, Settings, World, name_limitations};
 
 const PROBES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/linux/probes.py");
 
+/// The CPU time between two calls that is enough for each probe on an emulated processor, and one for which a test can wait.
+const LONG_LIMIT: Duration = Duration::from_secs(60);
+const SHORT_LIMIT: Duration = Duration::from_secs(2);
+
 /// What a program has printed in a world, and the time that it has taken there.
 #[derive(Debug, PartialEq)]
 struct Output {
@@ -26,11 +30,20 @@ fn python() -> String {
 
 /// Runs Python with these arguments in a world.
 fn simulate(seed: u64, arguments: &[&str]) -> Result<Output, Halt> {
-    simulate_with(seed, arguments, &mut Vec::new())
+    run_world(seed, arguments, LONG_LIMIT, &mut Vec::new())
 }
 
-/// Does the same with these computations, and adds the one at which the world halts.
+/// Does the same for a program that computes without end, with these computations. Adds the one at which the world halts.
 fn simulate_with(seed: u64, arguments: &[&str], computations: &mut Vec<Computation>) -> Result<Output, Halt> {
+    run_world(seed, arguments, SHORT_LIMIT, computations)
+}
+
+fn run_world(
+    seed: u64,
+    arguments: &[&str],
+    spin_limit: Duration,
+    computations: &mut Vec<Computation>,
+) -> Result<Output, Halt> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let output = tempfile::NamedTempFile::new().expect("a temporary file");
 
@@ -39,11 +52,8 @@ fn simulate_with(seed: u64, arguments: &[&str], computations: &mut Vec<Computati
     command.arg(python()).arg("-B").args(arguments).current_dir(&folder);
     command.stdout(File::create(&output).expect("it exists"));
 
-    let settings = Settings {
-        spin_limit: Duration::from_secs(2),
-        computations: computations.clone(),
-        ..Settings::new(seed, 1, folder.path().to_owned())
-    };
+    let settings =
+        Settings { spin_limit, computations: computations.clone(), ..Settings::new(seed, 1, folder.path().to_owned()) };
     let mut world = World::start(settings, &mut command)?;
     let status = loop {
         match world.run() {
@@ -171,7 +181,7 @@ fn a_loop_on_the_clock_ends() {
 
 #[test]
 fn a_loop_without_a_call_halts_the_world_and_is_named() {
-    let halt = simulate(0, &["-c", "while True: pass"]).expect_err("it never ends");
+    let halt = simulate_with(0, &["-c", "while True: pass"], &mut Vec::new()).expect_err("it never ends");
     assert!(matches!(&halt, Halt::Spinning { address, .. } if address.contains("python")), "{halt}");
 }
 
