@@ -80,15 +80,6 @@ jobs:
       - run: make build
       - run: sudo target/release/grudge suite harness/suites/small.toml --summary "$GITHUB_STEP_SUMMARY"
 
-  # The workspace compiles for a Mac, as a contributor on Linux checks it.
-  macos-from-linux:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v7
-      - uses: Swatinem/rust-cache@v2
-      - run: make macos
-
   # All that needs no Linux, on Apple silicon.
   macos:
     runs-on: macos-26
