@@ -117,6 +117,11 @@ impl Watchdog {
         self.limit = self.limit.min(SHORT_LIMIT);
     }
 
+    /// Returns the CPU time that the thread had used when it was last suspected.
+    pub(crate) fn computed(&self) -> Duration {
+        self.suspected
+    }
+
     /// Looks at the thread at a tick. Returns true if it is suspected of spinning.
     pub(crate) fn look(&mut self) -> Result<bool, Stuck> {
         let Some(Usage { used, is_sleeping }) = Usage::of(self.tracee) else { return Ok(false) };

@@ -80,6 +80,8 @@ struct Harness {
 struct RealMachine {
     traps_cpuid: bool,
     spin_limit: Duration,
+    /// The CPU time of the last look for a cycle that has found none.
+    time_of_look: Duration,
     is_interrupted: fn() -> bool,
     ticker: Ticker,
     processor: Option<Processor>,
@@ -134,6 +136,7 @@ impl World {
             real: RealMachine {
                 traps_cpuid: can_trap_cpuid(),
                 spin_limit: settings.spin_limit,
+                time_of_look: Duration::ZERO,
                 is_interrupted: settings.is_interrupted,
                 ticker: Ticker::start().map_err(Halt::at("start a timer"))?,
                 processor: Processor::bind(),

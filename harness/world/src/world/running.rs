@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use grudge_linux::simulation::Computation;
 use nix::libc;
+use nix::time::ClockId;
 use syscalls::Sysno;
 
 use super::World;
@@ -18,6 +19,9 @@ use crate::tracee::{self, CallRegisters, Stop, Stuck, Tracee, Watchdog, quick_po
 
 /// The function that lets a thread run on, with a signal unless that is 0.
 type Resume = fn(Tracee, i32) -> Result<(), Halt>;
+
+/// A thread is looked at only after it has computed for so many times the CPU time that the last look has cost the world.
+const LOOKS_IN_COMPUTATION: u32 = 4;
 
 impl World {
     /// Lets the running thread go on with a signal, unless that is 0. Returns its next stop; none if it was put to sleep
@@ -99,7 +103,8 @@ impl World {
                 Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
                 Some(stop) if self.pass_breakpoint(id, stop)? => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
-                None if !can_be_interrupted || !stepping::can_step(tracee)? => continue,
+                None if !can_be_interrupted || !self.is_worth_a_look(&watchdog) => continue,
+                None if !stepping::can_step(tracee)? => continue,
                 None => match self.look_for_cycle(id)? {
                     Some(Arrival::At(stop)) if self.pass_breakpoint(id, stop)? => {}
                     Some(arrival) => return Ok(arrival),
@@ -118,14 +123,28 @@ impl World {
         self.coverage.pass_breakpoint(&self.processes, id, self.timeline.history_time())
     }
 
+    /// Returns true if a thread has computed much longer than a look for a cycle takes. That is soon on a real processor, but an
+    /// emulated one would spend most of its time on single steps.
+    fn is_worth_a_look(&self, watchdog: &Watchdog) -> bool {
+        watchdog.computed() >= (LOOKS_IN_COMPUTATION * self.real.time_of_look).min(self.real.spin_limit / 4)
+    }
+
     /// Interrupts a thread that runs. Returns none if it computes; it then stands still.
     fn look_for_cycle(&mut self, id: ThreadId) -> Result<Option<Arrival>, Halt> {
         let tracee = self.processes.thread(id).tracee();
         tracee.signal(self.processes.process_of(id).pid(), libc::SIGSTOP);
 
-        let Some(earlier) = spin::await_interruption(tracee)? else { return spin::examine(tracee) };
-        self.processes.thread_mut(id).expect_interruption();
-        Ok(Some(Arrival::At(earlier)))
+        if let Some(earlier) = spin::await_interruption(tracee)? {
+            self.processes.thread_mut(id).expect_interruption();
+            return Ok(Some(Arrival::At(earlier)));
+        }
+
+        let began = own_cpu_time();
+        let finding = spin::examine(tracee)?;
+        if finding.is_none() {
+            self.real.time_of_look = own_cpu_time().saturating_sub(began);
+        }
+        Ok(finding)
     }
 
     fn show_clocks(&self, id: ThreadId) {
@@ -215,4 +234,8 @@ impl World {
         };
         Halt::Spinning { place: self.place(id), limit: self.real.spin_limit, address }
     }
+}
+
+fn own_cpu_time() -> Duration {
+    ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default()
 }
