@@ -76,7 +76,7 @@ impl Argument {
     }
 }
 
-/// An `int` for which a handler can [give the kernel another](super::Call::execute_with), without knowing its position.
+/// An `int` or a pointer for which a handler can [give the kernel another](super::Call::execute_with), without knowing its position.
 #[derive(Clone, Copy)]
 pub(crate) struct Replaceable(Argument);
 
@@ -89,6 +89,14 @@ impl Replaceable {
     pub(super) fn replace_in(self, arguments: &mut [u64; 6], value: i32) {
         let Argument { value: register, position } = self.0;
         arguments[position] = register & !u64::from(u32::MAX) | u64::from(value.cast_unsigned());
+    }
+
+    pub(super) fn pointer<T>(self) -> Pointer<T> {
+        self.0.pointer()
+    }
+
+    pub(super) fn replace_pointer_in<T>(self, arguments: &mut [u64; 6], pointer: Pointer<T>) {
+        arguments[self.0.position] = pointer.address();
     }
 }
 

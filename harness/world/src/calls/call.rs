@@ -200,8 +200,13 @@ impl Call {
 
     /// Does the same with another value for one argument.
     pub(super) fn execute_with(&mut self, argument: Replaceable, value: i32) -> Result<i64, CallError> {
+        self.execute_changed(|arguments| argument.replace_in(arguments, value))
+    }
+
+    /// Does the same after any such replacements.
+    pub(super) fn execute_changed(&mut self, replace: impl FnOnce(&mut [u64; 6])) -> Result<i64, CallError> {
         let mut arguments = self.registers.arguments();
-        argument.replace_in(&mut arguments, value);
+        replace(&mut arguments);
         self.execute_instead(self.number, arguments)
     }
 

@@ -23,7 +23,7 @@ pub(super) enum Report {
     /// The call returns the id of the child.
     Status(Pointer<i32>),
     /// This has the id, and the call returns 0.
-    Info(Pointer<ChildStatus>),
+    Info(Replaceable),
 }
 
 pub(crate) fn clone(processes: &mut Processes, call: &Call, flags: i32) -> CallResult {
@@ -82,7 +82,7 @@ pub(super) fn wait_by_id(
     call: &mut Call,
     kind: u32,
     id: i32,
-    info: Pointer<ChildStatus>,
+    info: Replaceable,
     options: Replaceable,
     usage: Pointer<Rusage>,
 ) -> CallResult {
@@ -126,12 +126,21 @@ pub(super) fn wait(
         world.scheduler.watch(call.thread, Source::StopsOfChildren(call.process));
     }
 
-    let result = call.execute_with(options, options.value() | libc::WNOHANG)?;
+    // Only its description tells whether waitid(2) has found a child. So a caller that wants none gets it in the world's room.
+    let room = world.processes.process(call.process).image().room();
+    let place_of = |info: Replaceable| if info.pointer::<ChildStatus>().is_null() { room } else { info.pointer() };
+
+    let result = call.execute_changed(|arguments| {
+        options.replace_in(arguments, options.value() | libc::WNOHANG);
+        if let Report::Info(info) = report {
+            info.replace_pointer_in(arguments, place_of(info));
+        }
+    })?;
     call.tracee.write_optional(usage, &Rusage::default())?;
 
     let has_found = match report {
         Report::Status(_) => result > 0,
-        Report::Info(info) => call.tracee.read_optional(info)?.is_some_and(|info| info.child != 0),
+        Report::Info(info) => call.tracee.read::<ChildStatus>(place_of(info))?.child != 0,
     };
     if has_found {
         world.bury_postponed()?;
@@ -177,7 +186,7 @@ fn report_stop(
             Report::Info(place) => {
                 let info =
                     ChildStatus { signal: libc::SIGCHLD, code, child: id, status: signal, ..ChildStatus::default() };
-                call.tracee.write_optional(place, &info)?;
+                call.tracee.write_optional(place.pointer(), &info)?;
                 Outcome::DONE
             }
         }));

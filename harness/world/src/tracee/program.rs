@@ -126,11 +126,16 @@ impl Image {
         self.pages..self.pages + vdso::length()
     }
 
+    /// Returns a place in them that the world may use while it handles one stop.
+    pub(crate) fn room<T>(&self) -> Pointer<T> {
+        Pointer::new(self.pages + vdso::spare())
+    }
+
     /// Lets a thread that stands between two instructions set the action for a signal. A pending SIGSTOP is dropped.
     pub(crate) fn set_signal_action(&self, tracee: Tracee, signal: i32, action: Sigaction) -> Result<(), Halt> {
         let registers = tracee.registers()?;
-        let spare = self.pages + vdso::spare();
-        tracee.write(Pointer::new(spare), &action).map_err(Halt::at("write the action for a signal"))?;
+        let spare = self.room::<Sigaction>().address();
+        tracee.write(self.room(), &action).map_err(Halt::at("write the action for a signal"))?;
 
         // The program's own code may lie in shared memory that even a tracer cannot write.
         tracee.set_registers(&registers.at_instruction(spare + size_of_val(&action) as u64))?;

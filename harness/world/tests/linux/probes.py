@@ -364,6 +364,17 @@ def children():
     show("no program", lambda: subprocess.run(["./missing"], check=False))
 
 
+def wait_without_a_description():
+    """The C library waits like this if `posix_spawn` cannot execute its program."""
+    child = os.fork()
+    if child == 0:
+        time.sleep(0.05)
+        os._exit(0)
+
+    print(ctypes.CDLL(None).waitid(os.P_PID, child, None, os.WEXITED))
+    show("none left", os.wait)
+
+
 def stopped_child():
     child = os.fork()
     if child == 0:

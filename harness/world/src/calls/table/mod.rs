@@ -61,7 +61,7 @@ pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
         exit => processes::exit_thread(world, call),
         exit_group => processes::exit_process(world, call),
         wait4 => processes::wait(world, call, a.int(), c.replaceable(), Report::Status(b.pointer()), d.pointer()),
-        waitid => processes::wait_by_id(world, call, a.uint(), b.int(), c.pointer(), d.replaceable(), e.pointer()),
+        waitid => processes::wait_by_id(world, call, a.uint(), b.int(), c.replaceable(), d.replaceable(), e.pointer()),
         set_tid_address => processes::set_tid_address(&mut world.processes, call, a.pointer()),
         prctl => commands::prctl(world, call),
 
