@@ -1,10 +1,12 @@
 //! Temporary folders that are locked while they are in use. One that a killed process has left is removed by the next.
 
-use std::fs::{self, File, Permissions, TryLockError};
-use std::os::unix::fs::PermissionsExt;
+use std::fs::{self, DirEntry, File, Permissions, TryLockError};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{io, thread};
+
+use nix::unistd::geteuid;
 
 use crate::files::open_folders;
 
@@ -68,7 +70,11 @@ fn remove_abandoned(parent: &Path, prefix: &str) {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     let ours = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
 
-    for folder in ours.map(|entry| entry.path()) {
+    // In a folder such as `/tmp`, another user could lay a link with that name.
+    let is_own_folder =
+        |entry: &DirEntry| entry.metadata().is_ok_and(|it| it.is_dir() && it.uid() == geteuid().as_raw());
+
+    for folder in ours.filter(is_own_folder).map(|entry| entry.path()) {
         match File::open(folder.join(LOCK)).map(|lock| lock.try_lock()) {
             Ok(Ok(())) => remove(&folder),
             Ok(Err(TryLockError::WouldBlock)) => {}
@@ -133,6 +139,18 @@ mod tests {
 
         LockedFolder::create(parent.path(), "run-").expect("it is created");
         assert_eq!(folders.map(|folder| folder.exists()), [false, true]);
+    }
+
+    #[test]
+    fn a_link_with_such_a_name_is_not_followed() {
+        let parent = tempfile::tempdir().expect("a temporary folder");
+        let target = tempfile::tempdir().expect("a temporary folder");
+        let files = [LOCK, "precious"].map(|name| target.path().join(name));
+        files.iter().for_each(|file| fs::write(file, "").expect("it is written"));
+        std::os::unix::fs::symlink(&target, parent.path().join("run-link")).expect("it is created");
+
+        LockedFolder::create(parent.path(), "run-").expect("it is created");
+        assert!(files.iter().all(|file| file.exists()));
     }
 
     /// An overlay leaves such a folder.

@@ -4,6 +4,8 @@ use std::arch::global_asm;
 use std::ops::Range;
 
 use grudge_linux::registers::{RegisterSet, Registers};
+use nix::libc;
+use syscalls::Sysno;
 
 use crate::batch::{Answers, Batch, CODE_BYTES, END_MARK};
 
@@ -69,19 +71,27 @@ pub(crate) fn with_list(mut registers: Registers, list: Range<u64>) -> Registers
 /// below it.
 pub(crate) fn end_of_memory() -> u64 {
     // SAFETY: the call takes no pointer.
-    let on_stack = unsafe { nix::libc::getauxval(nix::libc::AT_RANDOM) };
+    let on_stack = unsafe { libc::getauxval(libc::AT_RANDOM) };
     on_stack.next_power_of_two()
 }
 
-/// The instructions that fault in a thread, beside the counter, which faults in all threads of a world. There are none.
+/// The instructions that fault in a thread, and not in a new one.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Traps(());
+pub(crate) struct Traps {
+    has_counter: bool,
+}
 
 impl Traps {
     /// Adds the question for them. Returns the function that reads the answer.
-    pub(crate) fn ask(_: &mut Batch) -> impl FnOnce(&Answers) -> Traps + use<> {
-        |_| Traps(())
+    pub(crate) fn ask(batch: &mut Batch) -> impl FnOnce(&Answers) -> Traps + use<> {
+        let mode = batch.room(1);
+        batch.attempt(Sysno::prctl, &[libc::PR_GET_TSC as u64, mode]);
+        move |answers| Traps { has_counter: answers.words(mode) == [libc::PR_TSC_SIGSEGV as u64] }
     }
 
-    pub(crate) fn restore(self, _: &mut Batch) {}
+    pub(crate) fn restore(self, batch: &mut Batch) {
+        if self.has_counter {
+            batch.control(libc::PR_SET_TSC, &[libc::PR_TSC_SIGSEGV as u64]);
+        }
+    }
 }

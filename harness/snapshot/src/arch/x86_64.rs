@@ -62,7 +62,7 @@ pub(crate) fn end_of_memory() -> u64 {
     0x7fff_ffff_f000
 }
 
-/// The instructions that fault in a thread, beside the counter, which faults in all threads of a world.
+/// The instructions that fault in a thread, and not in a new one. That inherits the trap of the counter.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Traps {
     has_cpuid: bool,

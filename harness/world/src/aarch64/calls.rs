@@ -4,7 +4,7 @@ use nix::errno::Errno;
 use syscalls::Sysno;
 
 use crate::calls::{Call, CallError, CallResult, Subject};
-use crate::tracee::{CallRegisters, Registers, quick_poll};
+use crate::tracee::{CallRegisters, Registers};
 use crate::world::World;
 
 /// fstatat(2), whose name differs between architectures.
@@ -16,11 +16,16 @@ pub(crate) const FORKS: &[Sysno] = &[Sysno::clone];
 /// The calls that the filter lets pass, beside the common ones.
 pub(crate) const UNSEEN: &[Sysno] = &[];
 
-/// Turns a [quick poll](quick_poll) into a call that does the same, and that the filter does not answer. Go has no use for the
-/// register that this changes.
+/// Turns a [quick poll](crate::tracee::quick_poll) into a call that the filter does not answer. Only the kernel's note of its
+/// number changes, and no register of the program.
 pub(crate) fn as_visible_poll(poll: Registers) -> Registers {
-    let [instance, events, most, time, mask, _] = poll.arguments();
-    poll.with_call(Sysno::epoll_pwait, [instance, events, most, time, mask, quick_poll::MASK_BYTES.into()])
+    poll.with_call(Sysno::epoll_pwait2, poll.arguments())
+}
+
+/// Returns a call at the filter as its program has made it.
+pub(crate) fn as_made(call: Registers) -> Registers {
+    let is_poll = call.x[8] == Sysno::epoll_pwait.id() as u64;
+    if is_poll { call.with_call(Sysno::epoll_pwait, call.arguments()) } else { call }
 }
 
 /// Evaluates a call that the common table does not have.

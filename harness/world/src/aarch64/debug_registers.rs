@@ -4,13 +4,17 @@
 use grudge_linux::registers::RegisterSet;
 
 use crate::halt::Halt;
-use crate::tracee::{CONTROL, Stop, Tracee, stepping};
+use crate::tracee::stepping::{self, Instruction, Stepper};
+use crate::tracee::{CONTROL, Stop, Tracee};
 
 /// `NT_ARM_HW_BREAK`. Its first byte is the number of breakpoints that the processor has.
 const BREAKPOINTS: RegisterSet = RegisterSet(0x402);
 
 /// Each one that is used takes some work of the kernel at every switch of threads.
 const MAX_BREAKPOINTS: usize = 4;
+
+/// Arm recommends that an exclusive store follows its load within 128 bytes.
+const MAX_EXCLUSIVE_LENGTH: usize = 32;
 
 /// The control word that enables a breakpoint for the four bytes of an instruction of a program.
 const ENABLED: u64 = 0xf << 5 | 2 << 1 | 1;
@@ -33,9 +37,27 @@ pub(crate) fn leave_breakpoint(tracee: Tracee) -> Result<Option<Stop>, Halt> {
     let addresses = read(tracee)?;
     set_breakpoints(tracee, std::iter::empty())?;
 
-    let stop = stepping::with_traps(tracee, || stepping::step(tracee))?;
+    let stop = stepping::with_traps(tracee, || step_past(tracee))?;
     set_breakpoints(tracee, addresses.into_iter().filter(|address| *address != 0))?;
     Ok(stop)
+}
+
+/// Executes the next instruction. If that is an exclusive load, its store would fail after the step, so it goes on up to there.
+fn step_past(tracee: Tracee) -> Result<Option<Stop>, Halt> {
+    let breakpoint = tracee.registers()?.pc;
+    let mut stepper = Stepper::new(tracee);
+
+    for _ in 0..MAX_EXCLUSIVE_LENGTH {
+        if let Some(stop) = stepper.step()? {
+            return Ok(Some(stop));
+        }
+
+        let next = tracee.registers()?.pc;
+        if !stepper.monitor.is_armed() || next == breakpoint || Instruction::at(tracee, next) != Instruction::Ordinary {
+            break;
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the address in each register that can be used. It is 0 in one that is not.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use grudge_linux::registers::RegisterSet;
 use nix::errno::Errno;
 use nix::libc;
+use syscalls::Sysno;
 
 use crate::halt::Halt;
 use crate::tracee::{CallRegisters, Emulated, Injector, Registers, Tracee};
@@ -45,14 +46,9 @@ pub fn can_trap_cpuid() -> bool {
     unsafe { libc::prctl(libc::PR_GET_TSC, &raw mut mode) == 0 }
 }
 
-/// Makes the counter fault for the calling thread and for all programs that descend from it, if that can be done.
+/// Does nothing, since Linux allows the counter again in each new program. [`prepare_program`] denies it there.
 pub(crate) fn deny_counter() -> Result<(), Errno> {
-    if !can_trap_cpuid() {
-        return Ok(());
-    }
-
-    // SAFETY: the call takes no pointer.
-    Errno::result(unsafe { libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV) }).map(drop)
+    Ok(())
 }
 
 /// The world's own thread keeps its counter here, since a switch between threads that differ in this is cheap.
@@ -64,9 +60,14 @@ impl DeniedInstructions {
     }
 }
 
-/// Gives fixed keys to a program that is about to begin. The kernel has drawn them, and they would leave other bytes on its stack
-/// in each run.
-pub(crate) fn prepare_program(program: &Injector, _traps_cpuid: bool) -> Result<(), Halt> {
+/// Makes the counter fault in a program that is about to begin, if that can be done.
+///
+/// It also gets fixed keys. The kernel has drawn them, and they would leave other bytes on its stack in each run.
+pub(crate) fn prepare_program(program: &Injector, traps_counter: bool) -> Result<(), Halt> {
+    if traps_counter {
+        program.call(Sysno::prctl, [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0])?;
+    }
+
     for (keys, length) in KEYS {
         // Older processors have none.
         let _ = keys.write(program.tracee.0, &vec![1; length]);

@@ -3,6 +3,7 @@
 
 pub(crate) mod calls;
 pub(crate) mod debug_registers;
+mod exclusive;
 mod instructions;
 mod layouts;
 pub(crate) mod restart;

@@ -3,6 +3,7 @@
 use grudge_linux::registers::RegisterSet;
 use nix::libc;
 
+pub(crate) use super::exclusive::Monitor;
 use crate::abi::SignalInfo;
 use crate::halt::Halt;
 use crate::tracee::stepping::Instruction;
@@ -18,25 +19,20 @@ pub(crate) type Code = [u8; 4];
 pub(crate) type GeneralRegisters = [u64; 33];
 
 /// The instructions that have these values in these bits.
-struct Class {
-    mask: u32,
-    value: u32,
+pub(super) struct Class {
+    pub mask: u32,
+    pub value: u32,
 }
 
 const BREAKPOINT: Class = Class { mask: 0xffe0_001f, value: 0xd420_0000 };
 const EXCEPTION: Class = Class { mask: 0xff00_0000, value: 0xd400_0000 };
 const UNDEFINED: Class = Class { mask: 0xffff_0000, value: 0 };
 
-/// `stxr`, `stxp` and their relatives. They fail if there was any trap since their load, so a thread that is stepped would
-/// try them for ever, and seem to spin.
-const EXCLUSIVE_STORE: Class = Class { mask: 0x3fe0_0000, value: 0x0800_0000 };
-const EXCLUSIVE_STORE_OF_PAIR: Class = Class { mask: 0xbfe0_0000, value: 0x8820_0000 };
-
 /// `ldadd`, `stadd` and the other operations on memory.
 const ATOMIC: Class = Class { mask: 0x3b20_0c00, value: 0x3820_0000 };
 
 impl Class {
-    fn has(&self, code: &Code) -> bool {
+    pub(super) fn has(&self, code: &Code) -> bool {
         u32::from_le_bytes(*code) & self.mask == self.value
     }
 }
@@ -46,8 +42,6 @@ pub(crate) fn instruction_of(code: &Code) -> Instruction {
         Instruction::Breakpoint
     } else if EXCEPTION.has(code) || UNDEFINED.has(code) {
         Instruction::EntersKernel
-    } else if EXCLUSIVE_STORE.has(code) || EXCLUSIVE_STORE_OF_PAIR.has(code) {
-        Instruction::Delicate
     } else {
         Instruction::Ordinary
     }
@@ -63,10 +57,19 @@ pub(crate) fn is_end_of_step(trap: &SignalInfo) -> bool {
 /// Returns the address of the memory that an instruction both reads and changes. Whatever else a thread writes comes from its
 /// registers.
 pub(crate) fn changed_by(code: &Code, registers: &Registers) -> Option<u64> {
-    let base = u32::from_le_bytes(*code) >> 5 & 0x1f;
+    ATOMIC.has(code).then(|| address_in(code, registers))
+}
 
+/// Returns the number of the register that an instruction names from this bit on.
+pub(super) fn register_at(code: &Code, bit: u32) -> usize {
+    (u32::from_le_bytes(*code) >> bit & 0x1f) as usize
+}
+
+/// Returns the address of an operation on memory that has no offset, without the tag in its highest byte.
+pub(super) fn address_in(code: &Code, registers: &Registers) -> u64 {
     // The last number stands for the stack pointer.
-    ATOMIC.has(code).then(|| registers.x.get(base as usize).copied().unwrap_or(registers.sp))
+    let pointer = registers.x.get(register_at(code, 5)).copied().unwrap_or(registers.sp);
+    pointer & u64::MAX >> 8
 }
 
 pub(crate) fn general_registers(all: &Registers) -> GeneralRegisters {
@@ -88,27 +91,4 @@ pub(crate) fn hash_of_vectors(tracee: Tracee) -> Result<u32, Halt> {
     let mut read = |set: RegisterSet| set.read(tracee.0, &mut bytes);
     read(SCALABLE).or_else(|_| read(RegisterSet::FLOATING_POINT)).map_err(Halt::at(CONTROL))?;
     Ok(crc32fast::hash(&bytes))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_exclusive_stores_are_delicate() {
-        let cases = [
-            ("stlxr w2, w1, [x0]", 0x8802_fc01_u32, Instruction::Delicate),
-            ("stxrb w2, w1, [x0]", 0x0802_7c01, Instruction::Delicate),
-            ("stxp w4, x2, x3, [x0]", 0xc824_0c02, Instruction::Delicate),
-            ("ldaxr w1, [x0]", 0x885f_fc01, Instruction::Ordinary),
-            ("stlr w1, [x0]", 0x889f_fc01, Instruction::Ordinary),
-            ("casp x2, x3, x4, x5, [x0]", 0x4822_7c04, Instruction::Ordinary),
-            ("cas w1, w2, [x0]", 0x88a1_7c02, Instruction::Ordinary),
-            ("svc #0", 0xd400_0001, Instruction::EntersKernel),
-            ("brk #1000", 0xd420_7d00, Instruction::Breakpoint),
-        ];
-        for (name, code, kind) in cases {
-            assert!(instruction_of(&code.to_le_bytes()) == kind, "{name}");
-        }
-    }
 }

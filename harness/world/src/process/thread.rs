@@ -6,6 +6,7 @@ use syscalls::Sysno;
 
 use super::ProcessId;
 use crate::abi::{Pointer, SignalSet};
+use crate::arch;
 use crate::calls::CallState;
 use crate::halt::Halt;
 use crate::scheduler::Pace;
@@ -159,7 +160,7 @@ impl Thread {
     pub(crate) fn begin_call(&mut self, is_of_harness: bool) -> Result<Duration, Halt> {
         assert!(self.call.is_none(), "a thread goes on only after its call has ended");
 
-        let before = std::mem::replace(&mut self.registers, self.tracee.registers()?);
+        let before = std::mem::replace(&mut self.registers, arch::calls::as_made(self.tracee.registers()?));
 
         if let Some(mask) = self.mask_to_restore.take() {
             self.tracee.set_signal_mask(mask)?;

@@ -13,7 +13,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use nix::libc;
 
-use super::stepping::{self, Instruction};
+use super::stepping::{self, Instruction, Stepper};
 use super::{CallRegisters, Stop, Tracee, quick_poll};
 use crate::arch::steps::{self, Code, GeneralRegisters};
 use crate::halt::Halt;
@@ -73,10 +73,11 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
         return Ok(None);
     }
 
+    let stepper = &mut Stepper::new(tracee);
     stepping::with_traps(tracee, || {
         let mut states = vec![state_of(tracee)?];
         loop {
-            match step(tracee, &states[states.len() - 1])? {
+            match step(stepper, &states[states.len() - 1])? {
                 Continue(state) if state == states[0] => break,
                 Continue(_) if states.len() == MAX_LENGTH => return Ok(None),
                 Continue(state) => states.push(state),
@@ -87,7 +88,7 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
         // The last round ends early, at the lowest state.
         let lowest = (0..states.len()).min_by_key(|index| states[*index]).expect("there is a first state");
         for length in [states.len(); ROUNDS].into_iter().chain([lowest]) {
-            if let Break(finding) = follow(tracee, &states, length)? {
+            if let Break(finding) = follow(stepper, &states, length)? {
                 return Ok(finding);
             }
         }
@@ -99,16 +100,16 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
 
 /// Lets a thread that was left in a cycle make one more round. Returns none if it has left the cycle and computes.
 pub(crate) fn go_round(tracee: Tracee, cycle: Cycle) -> Result<Finding, Halt> {
-    stepping::with_traps(tracee, || match follow(tracee, &cycle.states, cycle.states.len())? {
+    stepping::with_traps(tracee, || match follow(&mut Stepper::new(tracee), &cycle.states, cycle.states.len())? {
         Continue(()) => Ok(Some(Arrival::In(cycle))),
         Break(finding) => Ok(finding),
     })
 }
 
 /// Makes so many steps from the first of these states, for as long as each leads to the next.
-fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<ControlFlow<Finding>, Halt> {
+fn follow(stepper: &mut Stepper, states: &[State], steps: usize) -> Result<ControlFlow<Finding>, Halt> {
     for (state, next) in states.iter().zip(states.iter().cycle().skip(1)).take(steps) {
-        match step(tracee, state)? {
+        match step(stepper, state)? {
             Continue(state) if state == *next => {}
             Continue(_) => return Ok(Break(None)),
             Break(finding) => return Ok(Break(finding)),
@@ -118,13 +119,13 @@ fn follow(tracee: Tracee, states: &[State], steps: usize) -> Result<ControlFlow<
 }
 
 /// Executes the instruction of a thread in this state, unless the program could notice the difference.
-fn step(tracee: Tracee, state: &State) -> Result<ControlFlow<Finding, State>, Halt> {
+fn step(stepper: &mut Stepper, state: &State) -> Result<ControlFlow<Finding, State>, Halt> {
     if state.is_telling {
         return Ok(Break(None));
     }
 
-    match stepping::step(tracee)? {
-        None => state_of(tracee).map(Continue),
+    match stepper.step()? {
+        None => state_of(stepper.tracee).map(Continue),
         Some(other) => Ok(Break(Some(Arrival::At(other)))),
     }
 }

@@ -48,14 +48,30 @@ pub(crate) fn with_traps<T>(tracee: Tracee, work: impl FnOnce() -> Result<T, Hal
     Ok(result)
 }
 
-/// Executes one instruction. Returns the stop to which the thread has come instead, if any.
-pub(crate) fn step(tracee: Tracee) -> Result<Option<Stop>, Halt> {
-    // SAFETY: there is no data.
-    unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
+/// A series of steps of one thread, during which no other runs.
+pub(crate) struct Stepper {
+    pub tracee: Tracee,
+    pub monitor: steps::Monitor,
+}
 
-    let stop = tracee.wait()?;
+impl Stepper {
+    pub(crate) fn new(tracee: Tracee) -> Stepper {
+        Stepper { tracee, monitor: steps::Monitor::default() }
+    }
 
-    // A breakpoint or another thread may raise this signal, too.
-    let has_stepped = stop == Stop::Signal(libc::SIGTRAP) && steps::is_end_of_step(&tracee.signal_info()?);
-    Ok((!has_stepped).then_some(stop))
+    /// Executes one instruction. Returns the stop to which the thread has come instead, if any.
+    pub(crate) fn step(&mut self) -> Result<Option<Stop>, Halt> {
+        let tracee = self.tracee;
+        if self.monitor.execute(tracee)? {
+            return Ok(None);
+        }
+
+        // SAFETY: there is no data.
+        unsafe { tracee.request(libc::PTRACE_SINGLESTEP as _, 0, 0) }?;
+        let stop = tracee.wait()?;
+
+        // A breakpoint or another thread may raise this signal, too.
+        let has_stepped = stop == Stop::Signal(libc::SIGTRAP) && steps::is_end_of_step(&tracee.signal_info()?);
+        Ok((!has_stepped).then_some(stop))
+    }
 }

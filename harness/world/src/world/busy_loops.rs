@@ -18,7 +18,7 @@ use super::World;
 use crate::arch::debug_registers;
 use crate::halt::Halt;
 use crate::process::ThreadId;
-use crate::tracee::stepping::{self, Instruction};
+use crate::tracee::stepping::{Instruction, Stepper};
 use crate::tracee::{CallRegisters, Stop, Tracee, spin};
 
 /// The samples of a loop, the instructions of each, and the real time for which the thread runs freely between two.
@@ -109,6 +109,7 @@ impl World {
 
 /// Lets a thread make the steps of one sample. Returns the addresses of the instructions that it has executed more than once.
 fn repeated_instructions(tracee: Tracee) -> Result<BTreeSet<u64>, Halt> {
+    let mut stepper = Stepper::new(tracee);
     let mut seen = BTreeSet::new();
     let mut repeated = BTreeSet::new();
 
@@ -118,7 +119,7 @@ fn repeated_instructions(tracee: Tracee) -> Result<BTreeSet<u64>, Halt> {
             repeated.insert(address);
         }
 
-        if Instruction::at(tracee, address) == Instruction::Delicate || stepping::step(tracee)?.is_some() {
+        if Instruction::at(tracee, address) == Instruction::Delicate || stepper.step()?.is_some() {
             break;
         }
     }

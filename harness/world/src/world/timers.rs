@@ -9,7 +9,7 @@ use super::World;
 use crate::halt::Halt;
 use crate::process::ThreadId;
 use crate::timers::{Effect, Expired, Setting, TimerId};
-use crate::tracee::stepping::{self, Instruction};
+use crate::tracee::stepping::{self, Instruction, Stepper};
 use crate::tracee::{CallRegisters, Stop, signal_bit};
 
 /// A bound on those steps. Each takes about as much real time as a system call.
@@ -79,6 +79,7 @@ impl World {
         let mut steps = crc32fast::hash(&thread.cpu_time().as_nanos().to_be_bytes()) % MAX_STEPS;
         let clock_code = self.processes.process_of(id).image().pages();
 
+        let mut stepper = Stepper::new(tracee);
         stepping::with_traps(tracee, || {
             loop {
                 // The clocks are set anew at the delivery, which must not happen in the middle of a reading.
@@ -89,7 +90,7 @@ impl World {
                     return Ok(None);
                 }
 
-                match stepping::step(tracee)? {
+                match stepper.step()? {
                     None => steps = steps.saturating_sub(1),
 
                     // Other runs of this seed may lack these stops, so they do not count.

@@ -34,6 +34,11 @@ pub(crate) fn as_visible_poll(poll: Registers) -> Registers {
     poll.with_call(Sysno::epoll_wait, poll.arguments())
 }
 
+/// Returns a call at the filter as the world is to take it. Here a poll that was turned into another call can stay so.
+pub(crate) fn as_made(call: Registers) -> Registers {
+    call
+}
+
 /// Evaluates a call that the common table does not have.
 pub(crate) fn evaluate(world: &mut World, call: &mut Call) -> CallResult {
     use Sysno::*;

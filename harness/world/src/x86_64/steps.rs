@@ -19,6 +19,17 @@ pub(crate) type Code = [u8; MAX_INSTRUCTION_BYTES];
 /// The flags and the general registers.
 pub(crate) type GeneralRegisters = [u64; 17];
 
+/// What a series of steps has to remember for instructions that the world executes itself. There are none.
+#[derive(Default)]
+pub(crate) struct Monitor(());
+
+impl Monitor {
+    /// Returns true if it has executed the next instruction of a thread, so that no step is needed.
+    pub(crate) fn execute(&mut self, _: Tracee) -> Result<bool, Halt> {
+        Ok(false)
+    }
+}
+
 pub(crate) fn instruction_of(code: &Code) -> Instruction {
     match operand::without_prefixes(code) {
         rest if rest.starts_with(&super::BREAKPOINT) => Instruction::Breakpoint,

@@ -127,6 +127,32 @@ fn a_count_by_exclusive_stores_is_no_spin() {
 
 #[test]
 #[cfg(target_arch = "aarch64")]
+fn a_spin_by_exclusive_stores_ends() {
+    compare_with_linux("spin_by_exclusive_stores");
+}
+
+#[test]
+#[cfg(target_arch = "aarch64")]
+fn a_breakpoint_on_an_exclusive_load_lets_its_store_succeed() {
+    let mut computations = Vec::new();
+    let mut run = || simulate_with(0, &[PROBES, "count_until_an_exclusive_store"], &mut computations);
+
+    run().expect_err("the loop counts its rounds");
+    run().expect("it gives way at its breakpoint");
+}
+
+#[test]
+fn the_counter_of_the_processor_follows_the_simulated_time() {
+    let ticks = if cfg!(target_arch = "aarch64") { "500000000\n" } else { "1000000000\n" };
+
+    // Only on arm64 does that need a recent kernel.
+    if cfg!(target_arch = "x86_64") || grudge_world::can_trap_cpuid() {
+        assert_eq!(simulate(0, &[PROBES, "ticks_of_a_sleep"]).expect("it runs").text, ticks);
+    }
+}
+
+#[test]
+#[cfg(target_arch = "aarch64")]
 fn no_program_learns_of_the_registers_for_random_numbers() {
     let program = "
 import ctypes
@@ -244,9 +270,14 @@ count(1_000_000)";
 
 #[test]
 fn a_loop_that_nothing_ends_halts_the_second_world_for_good() {
+    // Without the sleep, the start of Python on a slow processor would look like the first round of a loop that grows.
     let mut computations = Vec::new();
     for _ in 0..2 {
-        let halt = simulate_with(0, &["-c", "import itertools; sum(itertools.count())"], &mut computations);
+        let halt = simulate_with(
+            0,
+            &["-c", "import itertools, time; time.sleep(1); sum(itertools.count())"],
+            &mut computations,
+        );
         assert!(matches!(halt, Err(Halt::Spinning { .. })), "{halt:?}");
     }
     assert_eq!(computations.len(), 1, "{computations:?}");

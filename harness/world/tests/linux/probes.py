@@ -604,6 +604,34 @@ def count_by_exclusive_stores():
     print(left.value)
 
 
+def spin_by_exclusive_stores():
+    # mov w1, 1; ldaxr w2, [x0]; stxr w3, w1, [x0]; cbnz w3, to the second; cbnz w2, to the second; ret
+    take = function(ctypes.c_void_p, arm64="21008052 02fc5f88 017c0388 c3ffff35 a2ffff35 c0035fd6")
+    lock = ctypes.c_int(1)
+    threading.Timer(0.01, setattr, [lock, "value", 0]).start()
+    take(ctypes.byref(lock))
+    print(lock.value)
+
+
+def count_until_an_exclusive_store():
+    # mov w1, 1; ldaxr w2, [x0]; add x4, x4, 1; cbnz w2, to the second; stxr w3, w1, [x0]; cbnz w3, to the second; ret
+    take = function(ctypes.c_void_p, arm64="21008052 02fc5f88 84040091 c2ffff35 017c0388 83ffff35 c0035fd6")
+    lock = ctypes.c_int(1)
+    threading.Timer(0.1, setattr, [lock, "value", 0]).start()
+
+    began = time.monotonic()
+    take(ctypes.byref(lock))
+    assert time.monotonic() - began < 1, "the lock was free long before"
+
+
+def ticks_of_a_sleep():
+    # rdtsc; ret. Or: mrs x0, cntvct_el0; ret
+    read_counter = function(x86_64="0f31 c3", arm64="40e03bd5 c0035fd6")
+    before = read_counter()
+    time.sleep(0.5)
+    print(round((read_counter() - before) % 2**32, -7))
+
+
 def count_in_upper_half_of_vector():
     # vzeroall; vmovupd ymm1, [rdi]; vmovupd ymm2, [rdi + 32]; then in a loop: vaddpd ymm0, ymm0, ymm1; twelve times pause;
     # vcmpnlepd ymm3, ymm0, ymm2; vptest ymm3, ymm3; jz to its first; vzeroupper; ret

@@ -81,24 +81,26 @@ pub(super) fn check<'h>(
 
 /// Returns the polls that have got the first events of a watch, by the position of the earliest call that may have opened it.
 ///
-/// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking for the
-/// same revision, so any of those polls may have opened it.
+/// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking the same
+/// node for the same revision, so any of those polls may have opened it.
 fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Operation<'h>>, String> {
-    let mut first_polls: BTreeMap<Process, (i64, usize)> = BTreeMap::new();
+    let mut first_polls: BTreeMap<Process, (i64, Operation<'h>)> = BTreeMap::new();
     let mut served = BTreeMap::new();
 
     for poll in operations.iter().filter(|operation| operation.f() == "watch") {
         let StreamCall { from } = argument(poll)?;
-        let earlier = first_polls.remove(&poll.session()).filter(|(wanted, _)| *wanted == from);
-        let opened = earlier.map_or(poll.call, |(_, call)| call);
+        let earlier = first_polls
+            .remove(&poll.session())
+            .filter(|(wanted, first)| *wanted == from && first.node() == poll.node());
+        let first = earlier.map_or(*poll, |(_, first)| first);
         let Some(end) = poll.completion else { continue };
 
         let has_events = succeeded(poll) && end.value["responses"][0].is_array();
         if has_events && end.value["start"] == from {
-            served.insert(opened, *poll);
+            served.insert(first.call, *poll);
         }
         if !has_events && end.error.as_deref() != Some("compacted") {
-            first_polls.insert(poll.session(), (from, opened));
+            first_polls.insert(poll.session(), (from, first));
         }
     }
     Ok(served)

@@ -13,6 +13,9 @@ use crate::world::World;
 /// The option of prctl(2) that returns the auxiliary vector, in which the kernel's own vDSO is named.
 const PR_GET_AUXV: i32 = 0x4155_5856;
 
+/// The option that gives a program new keys for signing pointers (linux/prctl.h).
+const PR_PAC_RESET_KEYS: i32 = 54;
+
 /// Commands of ioctl(2). The C libraries give them different types.
 const FIONBIO: u32 = libc::FIONBIO as u32;
 const FIONREAD: u32 = libc::FIONREAD as u32;
@@ -53,6 +56,8 @@ pub(super) fn prctl(world: &mut World, call: &mut Call) -> CallResult {
         libc::PR_GET_PDEATHSIG => processes::tell_parent_death_signal(&world.processes, call, b.pointer()),
         PR_GET_AUXV => Err(CallError::absent("`PR_GET_AUXV`", Errno::EINVAL)),
         libc::PR_SET_TSC => Err(CallError::absent("`PR_SET_TSC`", Errno::EINVAL)),
+        // On arm64, the kernel would draw keys that no seed fixes.
+        PR_PAC_RESET_KEYS => Err(CallError::absent("`PR_PAC_RESET_KEYS`", Errno::EINVAL)),
         libc::PR_SET_SECCOMP => Err(CallError::absent("`seccomp`", Errno::EINVAL)),
         _ => Ok(Outcome::Pass),
     }
