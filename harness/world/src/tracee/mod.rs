@@ -183,6 +183,12 @@ impl Tracee {
         }
     }
 
+    /// Reads a word, also where the thread may not read itself.
+    pub(crate) fn read_code(self, address: u64) -> Result<usize, Halt> {
+        // SAFETY: the request writes one word.
+        unsafe { self.fetch(libc::PTRACE_PEEKTEXT as _, address as usize) }
+    }
+
     /// Writes a word, also where the thread may not write itself.
     pub(crate) fn write_code(self, address: u64, word: usize) -> Result<(), Halt> {
         // SAFETY: the data of this request is the word itself.

@@ -183,8 +183,7 @@ impl Injector {
         let signal_mask = tracee.signal_mask()?;
         tracee.set_signal_mask(u64::MAX)?;
 
-        // SAFETY: the request reads one word.
-        let instruction = unsafe { tracee.fetch(libc::PTRACE_PEEKTEXT as _, registers.instruction() as usize) }?;
+        let instruction = tracee.read_code(registers.instruction())?;
         tracee.write_code(registers.instruction(), CALL_INSTRUCTION)?;
         Ok(Injector { tracee, registers, instruction, signal_mask })
     }

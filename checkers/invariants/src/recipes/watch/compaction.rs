@@ -81,27 +81,35 @@ pub(super) fn check<'h>(
 
 /// Returns the polls that have got the first events of a watch, by the position of the earliest call that may have opened it.
 ///
-/// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking the same
-/// node for the same revision, so any of those polls may have opened it.
+/// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking for the
+/// same revision, so any of those polls to its node may have opened it.
 fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Operation<'h>>, String> {
-    let mut first_polls: BTreeMap<Process, (i64, Operation<'h>)> = BTreeMap::new();
+    let mut waiting: BTreeMap<Process, Waiting<'h>> = BTreeMap::new();
     let mut served = BTreeMap::new();
 
     for poll in operations.iter().filter(|operation| operation.f() == "watch") {
         let StreamCall { from } = argument(poll)?;
-        let earlier = first_polls
-            .remove(&poll.session())
-            .filter(|(wanted, first)| *wanted == from && first.node() == poll.node());
-        let first = earlier.map_or(*poll, |(_, first)| first);
         let Some(end) = poll.completion else { continue };
+
+        let earlier = waiting.remove(&poll.session()).filter(|earlier| earlier.from == from);
+        let mut first_polls = earlier.map(|earlier| earlier.first_polls).unwrap_or_default();
+        let on_this_node = *first_polls.entry(poll.node()).or_insert(poll.call);
 
         let has_events = succeeded(poll) && end.value["responses"][0].is_array();
         if has_events && end.value["start"] == from {
-            served.insert(first.call, *poll);
+            let on_unknown_node = first_polls.get(&None).copied().unwrap_or(usize::MAX);
+            served.insert(on_this_node.min(on_unknown_node), *poll);
         }
         if !has_events && end.error.as_deref() != Some("compacted") {
-            first_polls.insert(poll.session(), (from, first));
+            waiting.insert(poll.session(), Waiting { from, first_polls });
         }
     }
     Ok(served)
+}
+
+/// A client that keeps asking for one revision.
+struct Waiting<'h> {
+    from: i64,
+    /// The position of its first such call to each node.
+    first_polls: BTreeMap<Option<&'h str>, usize>,
 }
