@@ -12,6 +12,9 @@ use crate::tracee::{CONTROL, Registers, Tracee};
 /// The flags that comparisons set. The other bits of the state may tell of an interruption.
 const CONDITIONS: u64 = 0xf << 28;
 
+/// The most instructions of a cycle. The same loop takes more of them than on x86-64.
+pub(crate) const MAX_CYCLE_LENGTH: usize = 500;
+
 /// The bytes of an instruction.
 pub(crate) type Code = [u8; 4];
 

@@ -18,9 +18,6 @@ use super::{CallRegisters, Stop, Tracee, quick_poll};
 use crate::arch::steps::{self, Code, GeneralRegisters};
 use crate::halt::Halt;
 
-/// The most instructions of a cycle.
-const MAX_LENGTH: usize = 200;
-
 /// The further rounds that must be like the first.
 const ROUNDS: usize = 2;
 
@@ -79,7 +76,7 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
         loop {
             match step(stepper, &states[states.len() - 1])? {
                 Continue(state) if state == states[0] => break,
-                Continue(_) if states.len() == MAX_LENGTH => return Ok(None),
+                Continue(_) if states.len() == steps::MAX_CYCLE_LENGTH => return Ok(None),
                 Continue(state) => states.push(state),
                 Break(finding) => return Ok(finding),
             }

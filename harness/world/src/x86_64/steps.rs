@@ -13,6 +13,9 @@ use crate::tracee::{CONTROL, Registers, Tracee};
 /// The flags of the processor that tell of an interruption: trap and resume.
 const FLAGS_OF_TRACING: u64 = 1 << 8 | 1 << 16;
 
+/// The most instructions of a cycle.
+pub(crate) const MAX_CYCLE_LENGTH: usize = 200;
+
 /// Bytes that begin with a whole instruction.
 pub(crate) type Code = [u8; MAX_INSTRUCTION_BYTES];
 
