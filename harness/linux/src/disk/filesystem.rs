@@ -281,6 +281,7 @@ fn attributes(ino: u64, stat: &FileStat) -> FileAttr {
         crtime: time(stat.st_ctime, stat.st_ctime_nsec),
         kind: kind(stat.st_mode),
         perm: u16::try_from(stat.st_mode & 0o7777).expect("twelve bits"),
+        #[allow(clippy::useless_conversion, reason = "the type of this field differs between processors")]
         nlink: u32::try_from(stat.st_nlink).unwrap_or(u32::MAX),
         uid: stat.st_uid,
         gid: stat.st_gid,

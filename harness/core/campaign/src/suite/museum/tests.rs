@@ -3,7 +3,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use grudge_testbed::console::exit::Exit;
-use grudge_testbed::packages::Package;
 use grudge_testbed::spec::TestSpec;
 use grudge_testbed::store::bundled;
 use jiff::Timestamp;
@@ -58,6 +57,8 @@ fn every_row_says_what_identifies_its_defect() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn every_test_and_control_runs_a_pinned_release() {
+    use grudge_testbed::packages::Package;
+
     for test in rows().into_iter().flat_map(|row| [row.test, row.control]) {
         let system = test.configured_system().expect("it is a built-in system");
         let packages: Vec<_> =
