@@ -62,19 +62,15 @@ fn examine_this_machine() -> Vec<CapabilityCheck> {
     let mut checks = examine();
 
     let nodes_start = checks.iter().any(|check| check.capability == "nodes" && check.state.is_ok());
-    let simulation = if nodes_start { simulation().needing(&[Grant::NoSeccomp]) } else { for_want_of("nodes") };
-    let snapshots = if simulation.is_ok() { snapshots } else { for_want_of("simulation") };
+    let simulation =
+        if nodes_start { simulation().needing(&[Grant::NoSeccomp]) } else { CapabilityState::untried("nodes") };
+    let snapshots = if simulation.is_ok() { snapshots } else { CapabilityState::untried("simulation") };
 
     // The long line about systems stays the last.
     let end = checks.len() - 1;
     let further = [("simulation", simulation), ("snapshots", snapshots), ("conda", conda())];
     checks.splice(end..end, further.map(|(name, state)| CapabilityCheck { capability: name.into(), state }));
     checks
-}
-
-/// Returns the state of a check that needs what another has not found.
-fn for_want_of(other: &str) -> CapabilityState {
-    CapabilityState::Degraded { why: format!("not possible without {other}"), remedy: format!("see `{other}`") }
 }
 
 /// Tries whether programs can be simulated.
@@ -85,17 +81,17 @@ fn simulation() -> CapabilityState {
     }
 
     let why = programs::check_built().err().map(|failure| failure.to_string()).unwrap_or_default();
-    CapabilityState::Degraded { why, remedy: "`grudge test` runs them on real processes".to_owned() }
+    CapabilityState::degraded(why, "`grudge test` runs them on real processes")
 }
 
 /// Looks for the program by which many releases of other people's systems are installed.
 fn conda() -> CapabilityState {
     match packages::conda_client() {
         Ok(client) => CapabilityState::Ok(format!("{client} installs releases from conda-forge")),
-        Err(error) => CapabilityState::Degraded {
-            why: "releases from conda-forge, such as those of etcd, cannot be installed".to_owned(),
-            remedy: error.to_string(),
-        },
+        Err(error) => CapabilityState::degraded(
+            "releases from conda-forge, such as those of etcd, cannot be installed",
+            &error.to_string(),
+        ),
     }
 }
 

@@ -70,8 +70,24 @@ impl CapabilityState {
         CapabilityState::Ok(method.into())
     }
 
-    fn degraded(why: impl Into<String>, remedy: &str) -> CapabilityState {
+    /// Returns the state of a capability that has a problem, although clusters can run.
+    #[must_use]
+    pub fn degraded(why: impl Into<String>, remedy: &str) -> CapabilityState {
         CapabilityState::Degraded { why: why.into(), remedy: remedy.to_owned() }
+    }
+
+    /// Returns the state of a capability that was not tried, because the check of this other one has failed.
+    #[must_use]
+    pub fn untried(other: &str) -> CapabilityState {
+        CapabilityState::degraded(format!("not tried, since it needs `{other}`"), &format!("see `{other}`"))
+    }
+
+    /// Turns a problem into one with which no cluster can run.
+    fn fatal(self) -> CapabilityState {
+        match self {
+            CapabilityState::Degraded { why, remedy } => CapabilityState::Missing { why, remedy },
+            other => other,
+        }
     }
 
     fn left_out(what: &str, feature: &str) -> CapabilityState {
@@ -118,23 +134,23 @@ pub fn examine() -> Vec<CapabilityCheck> {
     let namespaces = enter_sandbox();
     let in_sandbox = |check: fn() -> CapabilityState| match namespaces.is_ok() {
         true => check(),
-        false => CapabilityState::missing("not tried, since it needs namespaces", "see `namespaces`"),
+        false => CapabilityState::untried("namespaces").fatal(),
     };
 
     let nodes = in_sandbox(nodes::start);
     let [overlays, seccomp, users] = [nodes::overlays, nodes::seccomp, nodes::users].map(|check| match nodes.is_ok() {
         true => check(),
-        false => CapabilityState::degraded("not tried, since no node starts", "see `nodes`"),
+        false => CapabilityState::untried("nodes"),
     });
     let tracing_of_users = match users.is_ok() {
         true => nodes::tracing_of_users(),
-        false => CapabilityState::degraded("not tried, since no node runs under another user", "see `users`"),
+        false => CapabilityState::untried("users"),
     };
 
     let network = in_sandbox(network);
     let [partitions, packets, resets] = [partitions, packets, resets].map(|check| match &network {
         CapabilityState::Ok(_) => check(),
-        _ => CapabilityState::missing("not tried, since there is no network", "see `network`"),
+        _ => CapabilityState::untried("network").fatal(),
     });
 
     vec![

@@ -285,7 +285,6 @@ pub fn examine() -> CapabilityState {
         run_to_end(&mut World::start(Settings::new(0, 0, "/proc/self/fdinfo".into()), &mut program)?, None, None)
     };
 
-    let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };
     match tried() {
         Ok(Some(End::Exited(status))) if status.success() => {
             CapabilityState::Ok(match grudge_world::can_trap_cpuid() {
@@ -293,7 +292,13 @@ pub fn examine() -> CapabilityState {
                 false => format!("programs run in deterministic time, unless they use {}", super::UNTRAPPED),
             })
         }
-        Ok(end) => degraded(format!("a simulated program has failed: {end:?}"), "use `grudge test`, and report this"),
-        Err(halt) => degraded(halt.to_string(), "allow ptrace, seccomp and personality(2), on Linux 5.6 or newer"),
+        Ok(end) => CapabilityState::degraded(
+            format!("a simulated program has failed: {end:?}"),
+            "use `grudge test`, and report this",
+        ),
+        Err(halt) => CapabilityState::degraded(
+            halt.to_string(),
+            "allow ptrace, seccomp and personality(2), on Linux 5.6 or newer",
+        ),
     }
 }

@@ -25,23 +25,22 @@ const REMEDY: &str = "searches start each run from the beginning, which is slowe
 /// Takes a snapshot of a small world, and goes on from it. The caller must not have entered a sandbox, with which the sweepers of
 /// its folders would end.
 pub fn examine() -> CapabilityState {
-    let degraded = |why: String, remedy: &str| CapabilityState::Degraded { why, remedy: remedy.to_owned() };
-
     let parent = env::temp_dir();
     let store = match parent.metadata().and_then(|_| Scratch::create(&parent, Purpose::Trial)) {
         Ok(store) => store,
         Err(error) => {
             let why = format!("not tried, since no folder can be made in {}: {error}", parent.display());
-            return degraded(why, "set TMPDIR to a folder in which you can write");
+            return CapabilityState::degraded(why, "set TMPDIR to a folder in which you can write");
         }
     };
 
     match logging::silently(|| obstacle(store.path())) {
         Ok(None) => CapabilityState::Ok("simulated programs go on from snapshots".to_owned()),
-        Ok(Some(why)) => degraded(why, REMEDY),
-        Err(failure) => {
-            degraded(format!("a simulated run has failed: {failure}"), "until that is fixed, use `grudge test`")
-        }
+        Ok(Some(why)) => CapabilityState::degraded(why, REMEDY),
+        Err(failure) => CapabilityState::degraded(
+            format!("a simulated run has failed: {failure}"),
+            "until that is fixed, use `grudge test`",
+        ),
     }
 }
 
