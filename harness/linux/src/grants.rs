@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::{env, fs};
 
+use crate::kernel::procfs::process::{Process, Status};
+
 /// The files that Podman and Docker put into each container.
 const MARK_OF_PODMAN: &str = "/run/.containerenv";
 const MARK_OF_DOCKER: &str = "/.dockerenv";
@@ -44,9 +46,9 @@ impl Capability {
         }
     }
 
-    /// Returns true if this process lacks it in one of its sets, such as `CapEff`.
-    fn is_absent_from(self, set: &str) -> bool {
-        own_status(set).is_some_and(|set| set & (1 << self as u8) == 0)
+    /// Returns true if it is not in a set of capabilities. Of a set that the kernel has not told, nothing is claimed.
+    fn is_absent_from(self, set: Option<u64>) -> bool {
+        set.is_some_and(|set| set & (1 << self as u8) == 0)
     }
 }
 
@@ -67,14 +69,16 @@ pub enum Grant {
 
 impl Grant {
     fn is_withheld(self) -> bool {
+        let status = own_status();
         match self {
-            Grant::Capability(capability) => capability.is_absent_from("CapBnd"),
+            Grant::Capability(capability) => capability.is_absent_from(status.and_then(|status| status.capbnd)),
             Grant::Fuse => !Path::new("/dev/fuse").exists(),
             Grant::NoAppArmor => own_file("attr/current").contains("(enforce)"),
             Grant::WholeProc => {
-                Capability::SysAdmin.is_absent_from("CapEff") && own_file("mounts").contains(" /proc/sys ")
+                let effective = status.map(|status| status.capeff);
+                Capability::SysAdmin.is_absent_from(effective) && own_file("mounts").contains(" /proc/sys ")
             }
-            Grant::NoSeccomp => own_status("Seccomp") > Some(0),
+            Grant::NoSeccomp => status.and_then(|status| status.seccomp) > Some(0),
         }
     }
 
@@ -116,11 +120,8 @@ fn is_in_container() -> bool {
         || MARKING_VARIABLES.iter().any(|name| env::var_os(name).is_some())
 }
 
-/// Returns a hexadecimal field of proc_pid_status(5).
-fn own_status(field: &str) -> Option<u64> {
-    let status = own_file("status");
-    let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'))?;
-    u64::from_str_radix(value.trim(), 16).ok()
+fn own_status() -> Option<Status> {
+    Process::myself().and_then(|myself| myself.status()).ok()
 }
 
 /// Returns the text of a file about this process; it is empty if the kernel has none.

@@ -5,6 +5,7 @@
 // Some code serves only what a feature or Linux adds.
 #![cfg_attr(not(all(feature = "disks", target_os = "linux")), allow(dead_code))]
 
+pub mod clock;
 pub mod container;
 pub mod disk;
 pub mod files;
@@ -25,14 +26,13 @@ pub mod traceless;
 cfg_select! {
     target_os = "linux" => {
         pub mod attic;
-        pub mod clock;
         pub mod kernel;
         pub mod registers;
         pub mod seccomp;
     }
     _ => {
         mod elsewhere;
-        pub use elsewhere::{clock, kernel, seccomp};
+        pub use elsewhere::{kernel, seccomp};
     }
 }
 

@@ -23,6 +23,7 @@
 //! remaining processes ([`keep`]). So has a *bare* one, whose nodes do without namespaces because the kernel refuses
 //! them.
 
+use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -32,6 +33,7 @@ use std::{fs, io};
 
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
+use nix::libc;
 use nix::sys::signal::{SigHandler, SigSet, SigmaskHow, Signal, kill, signal, sigprocmask};
 use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Pid, fork, getegid, geteuid, read, setpgid};
@@ -44,7 +46,7 @@ use crate::inheritance;
 use crate::kernel::mount::{MsFlags, mount};
 use crate::kernel::procfs::process::{Process, all_processes};
 use crate::kernel::sched::{CloneFlags, unshare};
-use crate::kernel::{self, pipe2, prctl};
+use crate::kernel::{pipe2, prctl};
 
 /// The exit code for a failure of the harness itself.
 const HARNESS_FAILED: i32 = 255;
@@ -394,9 +396,24 @@ pub const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::
 /// program ignore some.
 ///
 /// # Errors
-/// The kernel does not tell, as Linux without `/proc`.
+/// The kernel does not tell.
 pub fn heeded_signals() -> io::Result<Vec<Signal>> {
-    kernel::not_ignored(&STOP_SIGNALS)
+    let mut heeded = Vec::new();
+    for signal in STOP_SIGNALS {
+        if !is_ignored(signal)? {
+            heeded.push(signal);
+        }
+    }
+    Ok(heeded)
+}
+
+fn is_ignored(signal: Signal) -> nix::Result<bool> {
+    let mut action = MaybeUninit::<libc::sigaction>::zeroed();
+
+    // SAFETY: without a new action the call changes nothing, and there is room for the present one.
+    Errno::result(unsafe { libc::sigaction(signal as i32, std::ptr::null(), action.as_mut_ptr()) })?;
+    // SAFETY: all zeros are an action, and so is what the call has written.
+    Ok(unsafe { action.assume_init() }.sa_sigaction == libc::SIG_IGN)
 }
 
 /// Signals that a waiting process receives synchronously.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-use super::node_clock::WholeNode;
+use super::WholeNode;
 use super::protocol::{ClockRequest, ClockResponse};
 
 /// The name of the command.

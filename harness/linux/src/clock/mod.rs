@@ -33,85 +33,83 @@
 //! On a host with a clock of its own, another way of changing clocks would take [`ClockSettings`] as well.
 
 mod helper;
-mod node_clock;
 pub mod offset;
 mod protocol;
 
-// Only a part of each is used where clocks cannot be changed.
-#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
-mod memory;
-#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
-mod param_block;
-#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
-mod raw_clock;
-#[cfg_attr(not(feature = "clocks"), allow(dead_code))]
-mod timed_waits;
+cfg_select! {
+    target_os = "linux" => {
+        mod node_clock;
 
-#[cfg(feature = "clocks")]
-mod code;
-#[cfg(feature = "clocks")]
-mod execute;
-#[cfg(feature = "clocks")]
-mod hook;
-#[cfg(feature = "clocks")]
-mod stop_threads;
-#[cfg(feature = "clocks")]
-mod target;
-#[cfg(feature = "clocks")]
-mod time_out;
-#[cfg(feature = "clocks")]
-pub mod vdso;
-#[cfg(feature = "clocks")]
-mod vdso_mirror;
+        // Only a part of each is used where clocks cannot be changed.
+        #[cfg_attr(not(feature = "clocks"), allow(dead_code))]
+        mod memory;
+        #[cfg_attr(not(feature = "clocks"), allow(dead_code))]
+        mod param_block;
+        #[cfg_attr(not(feature = "clocks"), allow(dead_code))]
+        mod raw_clock;
+        #[cfg_attr(not(feature = "clocks"), allow(dead_code))]
+        mod timed_waits;
 
-#[cfg(feature = "clocks")]
-#[cfg_attr(target_arch = "aarch64", path = "aarch64/mod.rs")]
-#[cfg_attr(target_arch = "x86_64", path = "x86_64/mod.rs")]
-mod arch;
+        pub use node_clock::{NodeClock, WholeNode};
+        pub use raw_clock::{monotonic, time_of_day};
+        pub use timed_waits::timed_waits;
+    }
+    _ => {
+        pub use crate::elsewhere::clock::*;
+    }
+}
 
-#[cfg(feature = "clocks")]
-pub use arch::prologue;
+cfg_select! {
+    all(target_os = "linux", feature = "clocks") => {
+        #[cfg_attr(target_arch = "aarch64", path = "aarch64/mod.rs")]
+        #[cfg_attr(target_arch = "x86_64", path = "x86_64/mod.rs")]
+        mod arch;
+        mod code;
+        mod execute;
+        mod hook;
+        mod stop_threads;
+        mod target;
+        mod time_out;
+        pub mod vdso;
+        mod vdso_mirror;
+
+        pub use arch::prologue;
+        use execute::execute;
+
+        /// Describes how clocks are changed on this machine.
+        ///
+        /// # Errors
+        /// One sentence with the reason why they cannot be.
+        pub fn method() -> Result<&'static str, String> {
+            hook::Hook::for_this_kernel().map(|hook| hook.method.description())
+        }
+    }
+    _ => {
+        /// Describes how clocks are changed on this machine.
+        ///
+        /// # Errors
+        /// Always, in this build.
+        pub fn method() -> Result<&'static str, String> {
+            Err(UNSUPPORTED.to_owned())
+        }
+
+        fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
+            Err(UNSUPPORTED.to_owned())
+        }
+
+        const UNSUPPORTED: &str = "this build lacks the feature `clocks`";
+    }
+}
+
 pub use helper::{COMMAND, ask, ask_with_nodes, serve};
-pub use node_clock::{NodeClock, WholeNode};
 pub use offset::{ClockSettings, OffsetFn};
 pub use protocol::{
     Activity, Clock, ClockCommand, ClockReadOptions, ClockRequest, ClockResponse, HookParameters, OffsetStarts,
     ProcessClocks, Reading, SEE_DOCTOR, ThreadAtChange, TimedWait,
 };
-pub use raw_clock::{monotonic, time_of_day};
-pub use timed_waits::timed_waits;
-
-#[cfg(feature = "clocks")]
-use execute::execute;
 
 /// Whether this build can change clocks, on machines that allow it.
-pub const IS_BUILT: bool = cfg!(feature = "clocks");
+pub const IS_BUILT: bool = cfg!(all(target_os = "linux", feature = "clocks"));
 
 /// The largest lag of the coarse clocks in nanoseconds: two ticks of the slowest kernel.
 pub const MAX_COARSE_LAG: i64 = 20_000_000;
-
-/// Describes how clocks are changed on this machine.
-///
-/// # Errors
-/// One sentence with the reason why they cannot be.
-#[cfg(feature = "clocks")]
-pub fn method() -> Result<&'static str, String> {
-    hook::Hook::for_this_kernel().map(|hook| hook.method.description())
-}
-
-#[cfg(not(feature = "clocks"))]
-const UNSUPPORTED: &str = "this build lacks the feature `clocks`";
-
-/// Describes how clocks are changed on this machine.
-///
-/// # Errors
-/// One sentence with the reason why they cannot be.
-#[cfg(not(feature = "clocks"))]
-pub fn method() -> Result<&'static str, String> {
-    Err(UNSUPPORTED.to_owned())
-}
-
-#[cfg(not(feature = "clocks"))]
-fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
-    Err(UNSUPPORTED.to_owned())
-}

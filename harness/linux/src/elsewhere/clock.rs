@@ -1,29 +1,9 @@
-//! No clock can be changed. The types that describe such changes are the real ones, since tests and histories have them.
+//! No clock can be changed.
 
-#[path = "../clock/helper.rs"]
-mod helper;
-#[path = "../clock/offset.rs"]
-pub mod offset;
-#[path = "../clock/protocol.rs"]
-mod protocol;
-
-pub use helper::*;
 pub use node_clock::{NodeClock, WholeNode};
-pub use offset::{ClockSettings, OffsetFn};
-pub use protocol::*;
 
-use super::{NEEDS_LINUX, refuse_in_words};
-
-pub const IS_BUILT: bool = false;
-pub const MAX_COARSE_LAG: i64 = 0;
-
-pub fn method() -> Result<&'static str, String> {
-    refuse_in_words()
-}
-
-fn execute(_: &ClockRequest, _: &mut [WholeNode]) -> Result<ClockResponse, String> {
-    refuse_in_words()
-}
+use super::NEEDS_LINUX;
+use crate::clock::TimedWait;
 
 pub fn timed_waits(_pid: i32) -> Vec<TimedWait> {
     Vec::new()

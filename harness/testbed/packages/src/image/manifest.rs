@@ -16,6 +16,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::cache;
+use crate::processor::Processor;
 
 const DOCKER_LIST: &str = "manifest.json";
 const OCI_LIST: &str = "index.json";
@@ -33,10 +34,16 @@ const MAX_JSON_BYTES: u64 = 4 << 20;
 const MAX_DEPTH: usize = 4;
 
 /// The name that images have for the processor of this machine.
-const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+const ARCHITECTURE: &str = match Processor::THIS {
+    Processor::X86_64 => "amd64",
+    Processor::Aarch64 => "arm64",
+};
 
 /// Its variants, from the baseline on.
-const VARIANTS: &[&str] = if cfg!(target_arch = "aarch64") { &["", "v8", "v9"] } else { &["", "v1", "v2", "v3", "v4"] };
+const VARIANTS: &[&str] = match Processor::THIS {
+    Processor::X86_64 => &["", "v1", "v2", "v3", "v4"],
+    Processor::Aarch64 => &["", "v8", "v9"],
+};
 
 /// The media types of an image's configuration, which a descriptor may repeat as its type of artifact.
 const CONFIG_TYPES: [&str; 2] =
