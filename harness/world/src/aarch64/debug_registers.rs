@@ -44,16 +44,16 @@ pub(crate) fn leave_breakpoint(tracee: Tracee) -> Result<Option<Stop>, Halt> {
 
 /// Executes the next instruction. If that is an exclusive load, its store would fail after the step, so it goes on up to there.
 fn step_past(tracee: Tracee) -> Result<Option<Stop>, Halt> {
-    let breakpoint = tracee.registers()?.pc;
     let mut stepper = Stepper::new(tracee);
+    let breakpoint = stepper.position()?.address();
 
     for _ in 0..MAX_EXCLUSIVE_LENGTH {
         if let Some(stop) = stepper.step()? {
             return Ok(Some(stop));
         }
 
-        let next = tracee.registers()?.pc;
-        if !stepper.monitor.is_armed() || next == breakpoint || Instruction::at(tracee, next) != Instruction::Ordinary {
+        let next = stepper.position()?;
+        if !stepper.monitor.is_armed() || next.address() == breakpoint || next.instruction() != Instruction::Ordinary {
             break;
         }
     }

@@ -13,9 +13,9 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use nix::libc;
 
-use super::stepping::{self, Instruction, Stepper};
+use super::stepping::{self, Instruction, Position, Stepper};
 use super::{CallRegisters, Stop, Tracee, quick_poll};
-use crate::arch::steps::{self, Code, GeneralRegisters};
+use crate::arch::steps::{self, GeneralRegisters};
 use crate::halt::Halt;
 
 /// The further rounds that must be like the first.
@@ -72,7 +72,7 @@ pub(crate) fn examine(tracee: Tracee) -> Result<Finding, Halt> {
 
     let stepper = &mut Stepper::new(tracee);
     stepping::with_traps(tracee, || {
-        let mut states = vec![state_of(tracee)?];
+        let mut states = vec![state_of(stepper)?];
         loop {
             match step(stepper, &states[states.len() - 1])? {
                 Continue(state) if state == states[0] => break,
@@ -122,14 +122,14 @@ fn step(stepper: &mut Stepper, state: &State) -> Result<ControlFlow<Finding, Sta
     }
 
     match stepper.step()? {
-        None => state_of(stepper.tracee).map(Continue),
+        None => state_of(stepper).map(Continue),
         Some(other) => Ok(Break(Some(Arrival::At(other)))),
     }
 }
 
-fn state_of(tracee: Tracee) -> Result<State, Halt> {
-    let registers = tracee.registers()?;
-    let code: Code = tracee.read_mapped(registers.instruction());
+fn state_of(stepper: &mut Stepper) -> Result<State, Halt> {
+    let tracee = stepper.tracee;
+    let Position { registers, code } = stepper.position()?;
     let operand = steps::changed_by(&code, &registers).map(|address| tracee.read_mapped(address));
 
     Ok(State {

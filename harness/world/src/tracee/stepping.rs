@@ -2,8 +2,8 @@
 
 use nix::libc;
 
-use super::{CallRegisters, Stop, Tracee, signal_bit};
-use crate::arch::steps;
+use super::{CallRegisters, Registers, Stop, Tracee, signal_bit};
+use crate::arch::steps::{self, Code};
 use crate::halt::Halt;
 
 /// What a single step over an instruction would do.
@@ -18,9 +18,25 @@ pub(crate) enum Instruction {
     EntersKernel,
 }
 
-impl Instruction {
-    pub(crate) fn at(tracee: Tracee, address: u64) -> Instruction {
-        steps::instruction_of(&tracee.read_mapped(address))
+/// A thread before its next instruction.
+#[derive(Clone, Copy)]
+pub(crate) struct Position {
+    pub registers: Registers,
+    pub code: Code,
+}
+
+impl Position {
+    pub(crate) fn of(tracee: Tracee) -> Result<Position, Halt> {
+        let registers = tracee.registers()?;
+        Ok(Position { registers, code: tracee.read_mapped(registers.instruction()) })
+    }
+
+    pub(crate) fn address(&self) -> u64 {
+        self.registers.instruction()
+    }
+
+    pub(crate) fn instruction(&self) -> Instruction {
+        steps::instruction_of(&self.code)
     }
 }
 
@@ -52,17 +68,28 @@ pub(crate) fn with_traps<T>(tracee: Tracee, work: impl FnOnce() -> Result<T, Hal
 pub(crate) struct Stepper {
     pub tracee: Tracee,
     pub monitor: steps::Monitor,
+    /// Where the thread stands, if that has been read since its last step.
+    position: Option<Position>,
 }
 
 impl Stepper {
     pub(crate) fn new(tracee: Tracee) -> Stepper {
-        Stepper { tracee, monitor: steps::Monitor::default() }
+        Stepper { tracee, monitor: steps::Monitor::default(), position: None }
+    }
+
+    /// Returns where the thread stands. Nothing else may change it before its next step.
+    pub(crate) fn position(&mut self) -> Result<Position, Halt> {
+        let position = self.position.map_or_else(|| Position::of(self.tracee), Ok)?;
+        Ok(*self.position.insert(position))
     }
 
     /// Executes one instruction. Returns the stop to which the thread has come instead, if any.
     pub(crate) fn step(&mut self) -> Result<Option<Stop>, Halt> {
         let tracee = self.tracee;
-        if self.monitor.execute(tracee)? {
+        let position = self.position()?;
+        self.position = None;
+
+        if self.monitor.execute(tracee, &position)? {
             return Ok(None);
         }
 

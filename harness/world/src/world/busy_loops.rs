@@ -19,7 +19,7 @@ use crate::arch::debug_registers;
 use crate::halt::Halt;
 use crate::process::ThreadId;
 use crate::tracee::stepping::{Instruction, Stepper};
-use crate::tracee::{CallRegisters, Stop, Tracee, spin};
+use crate::tracee::{Stop, Tracee, spin};
 
 /// The samples of a loop, the instructions of each, and the real time for which the thread runs freely between two.
 const SAMPLES: usize = 32;
@@ -87,9 +87,7 @@ impl World {
 
         loop {
             match debug_registers::leave_breakpoint(self.processes.thread(id).tracee())? {
-                // Other runs of this seed may lack these stops.
-                Some(stop) if self.pass_breakpoint(id, stop)? => {}
-                Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
+                Some(stop) if self.pass_own_stop(id, stop)? => {}
                 other => return Ok(other),
             }
         }
@@ -114,12 +112,12 @@ fn repeated_instructions(tracee: Tracee) -> Result<BTreeSet<u64>, Halt> {
     let mut repeated = BTreeSet::new();
 
     for _ in 0..SAMPLE_LENGTH {
-        let address = tracee.registers()?.instruction();
-        if !seen.insert(address) {
-            repeated.insert(address);
+        let next = stepper.position()?;
+        if !seen.insert(next.address()) {
+            repeated.insert(next.address());
         }
 
-        if Instruction::at(tracee, address) == Instruction::Delicate || stepper.step()?.is_some() {
+        if next.instruction() == Instruction::Delicate || stepper.step()?.is_some() {
             break;
         }
     }

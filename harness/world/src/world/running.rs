@@ -100,8 +100,7 @@ impl World {
         loop {
             match self.await_stop(id, &mut watchdog)? {
                 Some(Stop::Edge) => quick_poll::reveal(tracee)?,
-                Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
-                Some(stop) if self.pass_breakpoint(id, stop)? => {}
+                Some(stop) if self.pass_own_stop(id, stop)? => {}
                 Some(stop) => return Ok(Arrival::At(stop)),
                 None if !can_be_interrupted || !self.is_worth_a_look(&watchdog) => continue,
                 None if !stepping::can_step(tracee)? => continue,
@@ -115,8 +114,17 @@ impl World {
         }
     }
 
+    /// Returns true if the running thread has come to a stop that the world has caused for its own ends, and can now go on as
+    /// if it had not. Other runs of this seed may lack such a stop, so it must leave no trace.
+    pub(super) fn pass_own_stop(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
+        match stop {
+            Stop::Signal(libc::SIGSTOP) => Ok(self.processes.thread_mut(id).take_interruption()),
+            _ => self.pass_breakpoint(id, stop),
+        }
+    }
+
     /// Returns true if the running thread has stopped at a breakpoint. It then stands before its function again.
-    pub(super) fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
+    fn pass_breakpoint(&mut self, id: ThreadId, stop: Stop) -> Result<bool, Halt> {
         if stop != Stop::Signal(libc::SIGTRAP) || self.is_in_busy_loop(id)? {
             return Ok(false);
         }

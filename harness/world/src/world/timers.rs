@@ -10,7 +10,7 @@ use crate::halt::Halt;
 use crate::process::ThreadId;
 use crate::timers::{Effect, Expired, Setting, TimerId};
 use crate::tracee::stepping::{self, Instruction, Stepper};
-use crate::tracee::{CallRegisters, Stop, signal_bit};
+use crate::tracee::{Stop, signal_bit};
 
 /// A bound on those steps. Each takes about as much real time as a system call.
 const MAX_STEPS: u32 = 2_000;
@@ -83,19 +83,15 @@ impl World {
         stepping::with_traps(tracee, || {
             loop {
                 // The clocks are set anew at the delivery, which must not happen in the middle of a reading.
-                let address = tracee.registers()?.instruction();
-                let instruction = Instruction::at(tracee, address);
-                let is_telling = matches!(instruction, Instruction::Delicate | Instruction::EntersKernel);
-                if is_telling || steps == 0 && !clock_code.contains(&address) {
+                let next = stepper.position()?;
+                let is_telling = matches!(next.instruction(), Instruction::Delicate | Instruction::EntersKernel);
+                if is_telling || steps == 0 && !clock_code.contains(&next.address()) {
                     return Ok(None);
                 }
 
                 match stepper.step()? {
                     None => steps = steps.saturating_sub(1),
-
-                    // Other runs of this seed may lack these stops, so they do not count.
-                    Some(stop) if self.pass_breakpoint(id, stop)? => {}
-                    Some(Stop::Signal(libc::SIGSTOP)) if self.processes.thread_mut(id).take_interruption() => {}
+                    Some(stop) if self.pass_own_stop(id, stop)? => {}
                     other => return Ok(other),
                 }
             }

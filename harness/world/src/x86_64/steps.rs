@@ -7,13 +7,13 @@ pub(crate) use super::operand::changed_by;
 use super::operand::{self, MAX_INSTRUCTION_BYTES};
 use crate::abi::SignalInfo;
 use crate::halt::Halt;
-use crate::tracee::stepping::Instruction;
+use crate::tracee::stepping::{Instruction, Position};
 use crate::tracee::{CONTROL, Registers, Tracee};
 
 /// The flags of the processor that tell of an interruption: trap and resume.
 const FLAGS_OF_TRACING: u64 = 1 << 8 | 1 << 16;
 
-/// The most instructions of a cycle.
+/// The most instructions of a cycle. It decides how a loop is run, so it must not depend on real time.
 pub(crate) const MAX_CYCLE_LENGTH: usize = 200;
 
 /// Bytes that begin with a whole instruction.
@@ -28,7 +28,7 @@ pub(crate) struct Monitor(());
 
 impl Monitor {
     /// Returns true if it has executed the next instruction of a thread, so that no step is needed.
-    pub(crate) fn execute(&mut self, _: Tracee) -> Result<bool, Halt> {
+    pub(crate) fn execute(&mut self, _: Tracee, _: &Position) -> Result<bool, Halt> {
         Ok(false)
     }
 }
