@@ -23,7 +23,7 @@ class Kind(Enum):
     HARMFUL = "harmful"
     # It changes nothing, or only speed, memory, logs or the choice among correct answers.
     HARMLESS = "harmless"
-    # It needs an option that the system's file does not offer, damaged files, or megabytes in a request or a state.
+    # It needs an option that the system file does not offer, damaged files, or megabytes in a request or a state.
     OUT_OF_SCOPE = "out of scope"
     # It is harmful, and a run without faults shows that.
     OBVIOUS = "obvious"

@@ -14,7 +14,7 @@ pub struct Environment {
     pub grudge: Option<String>,
     /// The release of the kernel below the harness.
     pub kernel: Option<String>,
-    /// The first line that the `version` of the system's file has printed.
+    /// The first line that the `version` of the system file has printed.
     pub system: Option<String>,
     /// The release that was run; absent for the programs of the machine.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! Joins the clients that a system's file describes to the workloads that they can run.
+//! Joins the clients that a system file describes to the workloads that they can run.
 
 use std::io;
 use std::sync::Arc;

@@ -69,7 +69,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
     replicas.chain(THIRD_PARTY).chain(APPLICATIONS).copied()
 }
 
-/// Returns the text of a system's file.
+/// Returns the text of a system file.
 #[must_use]
 pub fn text(name: &str) -> Option<&'static str> {
     FOLDER.get_file(format!("{name}.toml")).map_or_else(|| own_replicas::system(name), |file| file.contents_utf8())
@@ -78,7 +78,7 @@ pub fn text(name: &str) -> Option<&'static str> {
 /// A client program or script of a built-in system.
 #[derive(Clone, Copy, Debug)]
 pub struct Program {
-    /// Its path from the folder of the systems' files.
+    /// Its path from the folder of the system files.
     pub path: &'static str,
     /// Its source code.
     pub text: &'static str,

@@ -1,4 +1,4 @@
-//! The names of the workloads. With these a system's file can be checked, without the generators and checkers that
+//! The names of the workloads. With these a system file can be checked, without the generators and checkers that
 //! `grudge-workloads` has for each name.
 
 pub mod maelstrom;

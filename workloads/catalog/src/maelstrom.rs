@@ -1,4 +1,4 @@
-//! The workloads of [Maelstrom](https://github.com/jepsen-io/maelstrom), as a system's file chooses and tunes them.
+//! The workloads of [Maelstrom](https://github.com/jepsen-io/maelstrom), as a system file chooses and tunes them.
 
 use grudge_checkers_core::transactions::isolation::Isolation;
 use serde::{Deserialize, Serialize};

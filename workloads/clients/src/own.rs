@@ -22,7 +22,7 @@ pub type Error = Box<dyn std::error::Error + Send + Sync>;
 ///
 /// Each client has a thread of its own, so [`connect`](Client::connect) and [`invoke`](Client::invoke) may block.
 pub trait Client: Sized + 'static {
-    /// The name by which a system's file chooses these clients, as its `protocol`.
+    /// The name by which a system file chooses these clients, as its `protocol`.
     const PROTOCOL: &'static str;
 
     /// The workloads whose operations it can perform: those of this program, or built-in ones.

@@ -1,4 +1,4 @@
-//! A question that a system's file tells the harness to ask a node: an HTTP request, or a command on this machine.
+//! A question that a system file tells the harness to ask a node: an HTTP request, or a command on this machine.
 
 use std::net::SocketAddr;
 use std::process::Stdio;

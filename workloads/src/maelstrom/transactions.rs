@@ -89,12 +89,12 @@ fn check(checker: Checker) -> Check {
             return checker.diagnose(history, &Limits::default());
         }
 
-        let mut mended = history.history().clone();
-        let steps = mended.events.iter_mut().filter_map(|event| event.value.as_array_mut()).flatten();
+        let mut fixed = history.history().clone();
+        let steps = fixed.events.iter_mut().filter_map(|event| event.value.as_array_mut()).flatten();
         steps.filter(|step| is_zero(step)).for_each(|step| step[2] = Value::Null);
 
-        let mended = PairedHistory::new(&mended).expect("its events have paired before");
-        let mut diagnosis = checker.diagnose(&mended, &Limits::default());
+        let fixed = PairedHistory::new(&fixed).expect("its events have paired before");
+        let mut diagnosis = checker.diagnose(&fixed, &Limits::default());
         restore_events(&mut diagnosis, history.events());
         diagnosis.notes.push("reads of 0 were taken for `null`, which the protocol wants for a missing key".to_owned());
         diagnosis

@@ -32,7 +32,7 @@ Exit codes: 0 a release was named, 2 none was, 254 bad arguments, 255 grudge its
 // It shares `--release` with other commands, but chooses the releases itself.
 #[command(after_help = AFTER_HELP, mut_arg("release", |option| option.hide(true)))]
 pub(super) struct BisectArgs {
-    /// The two ends, as in 3.4.3..3.5.1; between them, the releases that the system's file lists are tried
+    /// The two ends, as in 3.4.3..3.5.1; between them, the releases that the system file lists are tried
     #[arg(long, value_name = "A..B")]
     releases: ReleaseRange,
     /// Look for this finding only: the name of a check, or `CHECK: ANOMALY`; can be repeated [default: any violation]

@@ -39,7 +39,7 @@ pub(super) struct MergeArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct SuiteOutput {
-    /// List the tests that are new, mended, still failing or slower since an earlier night: its suite.json, or a store
+    /// List the tests that are new, fixed, still failing or slower since an earlier night: its suite.json, or a store
     #[arg(long, value_name = "PATH", help_heading = heading::OUTPUT, value_parser = super::stored_path())]
     against: Option<PathBuf>,
     /// Append a summary in Markdown to this file, such as $GITHUB_STEP_SUMMARY

@@ -1,4 +1,4 @@
-//! What to tell the author of a system's file whose cluster does not start.
+//! What to tell the author of a system file whose cluster does not start.
 
 use std::path::Path;
 
@@ -32,9 +32,9 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
     } else if misses_file(error) && !was_reached && system.roles.fixed_size().is_none() && !system.has_images() {
         let remedy = match unanchored_file(system) {
             Some(file) => {
-                format!("Write \"{{here}}/{file}\" in `command`, where {{here}} is the folder of the system's file.")
+                format!("Write \"{{here}}/{file}\" in `command`, where {{here}} is the folder of the system file.")
             }
-            None => "Begin the paths of your files with {here}, which is the folder of the system's file, or let a \
+            None => "Begin the paths of your files with {here}, which is the folder of the system file, or let a \
                      script change to it first."
                 .to_owned(),
         };
@@ -54,7 +54,7 @@ fn advice_on(error: &ClusterError, system: &System) -> Vec<String> {
             ));
         }
         advice.push(
-            "If it only starts slowly, raise `patience` in the system's file, as in `patience = \"2m\"`.".to_owned(),
+            "If it only starts slowly, raise `patience` in the system file, as in `patience = \"2m\"`.".to_owned(),
         );
     }
     advice

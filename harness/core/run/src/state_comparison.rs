@@ -224,10 +224,10 @@ impl Answers {
         let outcome = match (self.difference, silent) {
             (Some(reason), _) => CheckOutcome::Violation { anomaly: "agreement".to_owned(), reason },
             (None, Some((node, error))) => CheckOutcome::Inconclusive(format!(
-                "{node} has never told its state ({error}): check `[state]` in the system's file"
+                "{node} has never told its state ({error}): check `[state]` in the system file"
             )),
             (None, None) if self.compared == 0 => CheckOutcome::Inconclusive(
-                "no two nodes have named the same position: check `position` of `[state]` in the system's file"
+                "no two nodes have named the same position: check `position` of `[state]` in the system file"
                     .to_owned(),
             ),
             (None, None) => CheckOutcome::Passed,

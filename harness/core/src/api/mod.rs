@@ -46,7 +46,7 @@ impl Harness {
         Harness::default()
     }
 
-    /// Adds clients, which a system's file chooses by their [`PROTOCOL`](Client::PROTOCOL).
+    /// Adds clients, which a system file chooses by their [`PROTOCOL`](Client::PROTOCOL).
     pub fn client<C: Client>(mut self) -> Harness {
         self.protocols.push(OwnProtocol::of::<C>());
         self.claims.push(Claim { protocol: C::PROTOCOL, workloads: C::WORKLOADS });

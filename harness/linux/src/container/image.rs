@@ -1,7 +1,7 @@
 //! The file system of a node that runs a container image.
 //!
 //! The image is the lower layer of one overlay, whose upper layer is the node's own. Each volume is a folder in the
-//! node's data. Of the machine the node sees only the kernel's folders, and what its system's file refers to.
+//! node's data. Of the machine the node sees only the kernel's folders, and what its system file refers to.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -119,7 +119,7 @@ impl Image {
             if fs::read_dir(rooted::resolve(&self.root, path)?).is_ok_and(|mut entries| entries.next().is_some()) {
                 let path = path.display();
                 return Err(io::Error::other(format!(
-                    "the machine's {path} would hide that of the image: move the system's file"
+                    "the machine's {path} would hide that of the image: move the system file"
                 )));
             }
             files::bind_read_only(path, &root.point(path, path)?)?;

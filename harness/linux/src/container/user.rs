@@ -58,7 +58,7 @@ impl User {
     pub(super) fn named(text: &str) -> io::Result<User> {
         let (name, group) = text.split_once(':').map_or((text, None), |(name, group)| (name, Some(group)));
         let missing =
-            || io::Error::other(format!("there is no user `{text}`: add it, or change `user` in the system's file"));
+            || io::Error::other(format!("there is no user `{text}`: add it, or change `user` in the system file"));
 
         // A number needs no entry, and neither does root.
         let number = |word: &str| if word == "root" { Some(0) } else { word.parse().ok() };

@@ -22,7 +22,7 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
     let rows = FaultRow::of(&results.faults);
     let before = results.first_moment().map_or(0, |moment| rows.partition_point(|row| row.span.start <= moment));
     let shown = rows.iter().skip(before.saturating_sub(MAX_FAULTS)).take(MAX_FAULTS);
-    let titles = ["fault", "from", "to", "ok", "fail", "info", "proof"];
+    let titles = ["fault", "from", "to", "ok", "fail", "info", "receipt"];
 
     html! {
         @if !results.faults.is_empty() {

@@ -161,11 +161,11 @@ fn operations(by_name: &BTreeMap<String, Operations>) -> Table {
 
 fn faults(spans: &[FaultSpan]) -> Table {
     let mut table = table();
-    table.set_header(["fault", "from s", "to s", "ok", "fail", "info", "proof"]);
+    table.set_header(["fault", "from s", "to s", "ok", "fail", "info", "receipt"]);
 
     for row in FaultRow::of(spans) {
         let span = row.span;
-        let proof = row.failure().unwrap_or_else(|| match &span.receipt {
+        let receipt = row.failure().unwrap_or_else(|| match &span.receipt {
             None => "none".to_owned(),
             Some(receipt) => shortened(&receipt.summary(), RECEIPT_WIDTH),
         });
@@ -177,7 +177,7 @@ fn faults(spans: &[FaultSpan]) -> Table {
             span.total(|counts| counts.ok),
             span.total(|counts| counts.fail),
             span.total(|counts| counts.info),
-            escaped(&proof),
+            escaped(&receipt),
         ]);
     }
 

@@ -1,4 +1,4 @@
-//! A package as a system's file writes it.
+//! A package as a system file writes it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Actions: what an operator does to a node of a system, as the system's file declares it.
+//! Actions: what an operator does to a node of a system, as the system file declares it.
 
 use grudge_clients::http::RequestLine;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The lists of names in a system's file that only some commands need: `tolerates` and `extensions`.
+//! The lists of names in a system file that only some commands need: `tolerates` and `extensions`.
 
 use std::path::Path;
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Mistake, System};
 
-/// The table `[maelstrom]` of a system's file.
+/// The table `[maelstrom]` of a system file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]

@@ -44,7 +44,7 @@ impl Mistake {
         Mistake { text: Some(text.to_owned()), ..self }
     }
 
-    /// Returns its sentence after its line in the text of a system's file, or of a test that describes its system.
+    /// Returns its sentence after its line in the text of a system file, or of a test that describes its system.
     pub fn with_line_in(&self, text: &str) -> String {
         let Ok(root) = DeTable::parse(text) else { return self.sentence.clone() };
         let (description, start) = description_in(root.get_ref());

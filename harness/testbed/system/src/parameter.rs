@@ -163,7 +163,7 @@ impl<'a> Parameters<'a> {
             let meant = bundled::did_you_mean(&bundled::similar(name, known.iter().copied()));
             match known.is_empty() {
                 true => {
-                    format!("there is no parameter `{name}`; a table `[parameters]` in the system's file declares them")
+                    format!("there is no parameter `{name}`; a table `[parameters]` in the system file declares them")
                 }
                 false => format!("there is no parameter `{name}`{meant}; the parameters are {}", known.join(", ")),
             }

@@ -31,7 +31,7 @@ impl Promise {
     }
 }
 
-/// The table `[promises]` of a system's file. A level that follows from none of a list is denied.
+/// The table `[promises]` of a system file. A level that follows from none of a list is denied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

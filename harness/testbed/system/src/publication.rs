@@ -24,7 +24,7 @@ const KEPT: [(&str, &str); 4] = [
 /// Variables to which the folders of a release are added.
 const SEARCH_PATHS: [&str; 3] = ["NODE_PATH", "PATH", "PYTHONPATH"];
 
-/// How one node is started. Its folder has its name, and `.` is the folder of the system's file.
+/// How one node is started. Its folder has its name, and `.` is the folder of the system file.
 pub struct NodeStart {
     pub environment: BTreeMap<String, String>,
     /// Paths with their contents.

@@ -131,7 +131,7 @@ impl<'a> Releases<'a> {
 
         let listed: Vec<String> = self.listed().iter().map(ToString::to_string).collect();
         let sentence = match listed.is_empty() {
-            true => format!("there is no source for release {unknown}: add `[[releases]]` to the system's file"),
+            true => format!("there is no source for release {unknown}: add `[[releases]]` to the system file"),
             false => format!("there is no source for release {unknown}; the releases are {}", listed.join(", ")),
         };
         let keys: &[&str] = if self.chosen == Some(unknown) { &["release"] } else { &["upgrade", "downgrade"] };

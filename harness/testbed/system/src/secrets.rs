@@ -1,6 +1,6 @@
 //! Secrets such as passwords, which a run uses but never writes.
 //!
-//! `{env:NAME}` in a system's file is the value of that environment variable. A value of `environment` or `headers`
+//! `{env:NAME}` in a system file is the value of that environment variable. A value of `environment` or `headers`
 //! that looks like a secret is moved to memory when the file is read and replaced by `{env:NAME}`, so it does not
 //! appear in test.toml, results.json or reports. The same value is then replaced in the other texts of the nodes, and
 //! in the lines that are copied from their logs.
@@ -33,7 +33,7 @@ const SECRET_WORDS: &[&str] = &[
 /// Suffixes of names that hold only the location of a secret.
 const LOCATION_SUFFIXES: &[&str] = &["file", "path", "dir", "folder"];
 
-/// Secrets of a system's file, by variable name.
+/// Secrets of a system file, by variable name.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secrets(BTreeMap<String, String>);
 

@@ -16,7 +16,7 @@ NAMES = ["a", "a", "b", "b", "é ö"]
 ODD_NAMES = ["a0000000001", "...", "a\x01", "\x7f", "\uf000", "x" * 300, "zookeeper"]
 VALUES = [b"", b"1", b"\0\xff", b"v" * 300]
 VERSIONS = [0, 0, 1, 2, 3, -2]
-# The users of the three sessions. The last is the super user, who can mend what the others have locked.
+# The users of the three sessions. The last is the super user, who can fix what the others have locked.
 USERS = [None, "ann:word", "super:grudge"]
 IDS = [("world", "anyone")] * 4 + [("auth", "any"), ("digest", make_digest_acl_credential("ann", "word")), ("ip", "127.0.0.0/8")]
 ODD_IDS = [("world", "x"), ("digest", "ann"), ("digest", "a:b:c"), ("ip", "10.0.0.1"), ("ip", "1.2.3"), ("ip", "1.2.3.4/33"), ("x", "y")]

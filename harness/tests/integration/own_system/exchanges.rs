@@ -21,7 +21,7 @@ http.write.ok = [{ is = "stored" }]
 
 const RUN: &str = "store/mine-register/latest";
 
-/// Creates a checkout whose system's file has these further lines.
+/// Creates a checkout whose system file has these further lines.
 fn checkout(mood: &str, lines: &str) -> Checkout {
     let checkout = Checkout::new(mood);
     checkout.write("wordy.py", include_str!("wordy.py"));

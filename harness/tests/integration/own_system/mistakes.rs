@@ -1,4 +1,4 @@
-//! Mistakes in a system's file, by the commands that read it. None of these commands gets as far as a cluster.
+//! Mistakes in a system file, by the commands that read it. None of these commands gets as far as a cluster.
 
 use std::fs;
 

@@ -139,18 +139,18 @@ fn init_does_not_replace_a_file() {
 fn a_replay_uses_the_programs_of_the_current_checkout() {
     let Some(_turn) = turn("replay") else { return };
     let broken = Checkout::new("FATAL: bad checksum");
-    let mended = Checkout::new("");
-    broken.send_crash_to(&mended);
+    let fixed = Checkout::new("");
+    broken.send_crash_to(&fixed);
 
-    mended.run("replay download --bisect", 0);
-    mended.write("mood", "FATAL: bad checksum");
-    mended.run("replay download --bisect", 1);
+    fixed.run("replay download --bisect", 0);
+    fixed.write("mood", "FATAL: bad checksum");
+    fixed.run("replay download --bisect", 1);
 
-    mended.write("mood", "FATAL: another crash");
-    mended.run("replay download --bisect", 125);
+    fixed.write("mood", "FATAL: another crash");
+    fixed.run("replay download --bisect", 125);
 
-    mended.write("server.py", "this does not start");
-    mended.run("replay download --bisect", 125);
+    fixed.write("server.py", "this does not start");
+    fixed.run("replay download --bisect", 125);
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl ResponseMatcher {
     }
 }
 
-/// Writes it as a system's file does.
+/// Writes it as a system file does.
 impl fmt::Display for ResponseMatcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = self.status.map(|status| format!("status = {status}"));

@@ -167,7 +167,7 @@ impl Bisection<'_> {
         Ok(BisectionReport { answer, releases: releases.into_iter().zip(search.counts).map(runs).collect() })
     }
 
-    /// Returns the two ends, and the releases that the system's file lists between them.
+    /// Returns the two ends, and the releases that the system file lists between them.
     fn releases(&self, lab: &Lab) -> Result<Vec<Version>, Failure> {
         let ReleaseRange { oldest, newest } = self.range.clone();
         for end in [&oldest, &newest] {

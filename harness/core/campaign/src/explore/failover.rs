@@ -23,7 +23,7 @@ const ENOUGH_SECONDS: f64 = 30.0;
 pub(super) struct MissedElection {
     /// The longest time for which it was waited for.
     pub(super) seconds: f64,
-    /// Set if the system's file has a `[leader]`. Some systems whose protocol tells the leader have no failover.
+    /// Set if the system file has a `[leader]`. Some systems whose protocol tells the leader have no failover.
     pub(super) is_expected: bool,
 }
 

@@ -253,7 +253,7 @@ impl SearchSpace {
         }
 
         self.leave_out(broken, "they check more than the system promises; name one with --workload");
-        self.leave_out(undeclared, "the system's file does not list them under `extensions`");
+        self.leave_out(undeclared, "the system file does not list them under `extensions`");
         self.leave_out(unfit, "the given options do not apply to them");
         if self.workloads.is_empty() {
             let name = &self.system.name;
@@ -293,7 +293,7 @@ impl SearchSpace {
             let tolerated = self.system.tolerated_faults(self.request.file.as_deref())?;
             let kinds: Vec<FaultKind> =
                 FaultKind::ALL.iter().copied().filter(|kind| !tolerated.contains(kind)).collect();
-            self.remove_faults(&kinds, "the system's file does not list them under `tolerates`");
+            self.remove_faults(&kinds, "the system file does not list them under `tolerates`");
 
             let is_unused = |kind: &&FaultKind| kind.supports(self.world.backend()) && !self.has(**kind);
             let unused = NAMED_ONLY.iter().filter(is_unused).map(ToString::to_string).collect();

@@ -1,6 +1,6 @@
 //! Replay of a recorded run: turns its folder into a test that repeats its faults, and runs that.
 //!
-//! A run of an older release of Grudge may need `--system` even where the system's file could be found.
+//! A run of an older release of Grudge may need `--system` even where the system file could be found.
 
 mod deviation;
 mod injected;

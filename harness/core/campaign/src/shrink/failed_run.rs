@@ -32,7 +32,7 @@ pub struct Original<'a> {
 }
 
 impl Original<'_> {
-    /// Returns its test with requirements that a small test still meets once the defect is mended.
+    /// Returns its test with requirements that a small test still meets once the defect is fixed.
     pub(super) fn requiring_few_operations(&self) -> TestSpec {
         let mut spec = self.spec.clone();
         if spec.require.ok == Require::default().ok {

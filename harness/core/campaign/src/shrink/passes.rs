@@ -97,7 +97,7 @@ fn shorter_time(spec: &TestSpec) -> Vec<TestSpec> {
     lengths.into_iter().map(|cut| TestSpec { time: SignedDuration::from_secs(cut), ..spec.clone() }).collect()
 }
 
-/// Lets a test go on after a violation, as it will once the defect is mended. An early end hides that a test is too
+/// Lets a test go on after a violation, as it will once the defect is fixed. An early end hides that a test is too
 /// short for its checks, so it may get some of its time back, up to `longest`.
 pub(super) fn without_early_end(spec: &TestSpec, longest: SignedDuration) -> Vec<TestSpec> {
     let lengths = distinct([1, 2, 4].map(|factor| spec.time.saturating_mul(factor).min(longest)));

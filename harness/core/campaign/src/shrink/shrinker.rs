@@ -287,7 +287,7 @@ impl Shrinker {
     }
 
     /// Returns the smallest candidate without the steps that its run has missed, if it fails without them. With them,
-    /// it would be `unknown` once the defect is mended.
+    /// it would be `unknown` once the defect is fixed.
     fn without_missed_steps(&mut self) -> Option<TestSpec> {
         let last = self.last_failure()?;
 

@@ -245,7 +245,7 @@ fn shrunk(test: &str, jobs: usize, origin: Origin, time: Duration) -> Option<Str
 }
 
 /// Shrinks a test, and runs the result without its bug.
-fn shrunk_and_mended(test: &str) -> Trial {
+fn shrunk_and_fixed(test: &str) -> Trial {
     let small = shrunk(test, 1, Origin::Test { tries: 2 }, Duration::MAX).expect("it fails again");
     let mut spec = parsed(&small);
     spec.bugs.clear();
@@ -254,16 +254,16 @@ fn shrunk_and_mended(test: &str) -> Trial {
 
 #[test]
 fn a_small_test_with_few_operations_is_valid_without_its_bug() {
-    let mended = shrunk_and_mended(EARLY_CONTAINER);
+    let fixed = shrunk_and_fixed(EARLY_CONTAINER);
 
-    assert!(mended.operations() < Require::default().ok, "{:?}", mended.spec);
-    assert_eq!(mended.verdict(), Verdict::Valid, "{:?}", mended.spec);
+    assert!(fixed.operations() < Require::default().ok, "{:?}", fixed.spec);
+    assert_eq!(fixed.verdict(), Verdict::Valid, "{:?}", fixed.spec);
 }
 
 #[test]
 fn a_small_test_meets_a_minimum_of_operations_that_the_user_has_chosen() {
-    let mended = shrunk_and_mended(&format!("require.ok = 12\n{EARLY_CONTAINER}"));
-    assert_eq!((mended.spec.require.ok, mended.verdict()), (12, Verdict::Valid), "{:?}", mended.spec);
+    let fixed = shrunk_and_fixed(&format!("require.ok = 12\n{EARLY_CONTAINER}"));
+    assert_eq!((fixed.spec.require.ok, fixed.verdict()), (12, Verdict::Valid), "{:?}", fixed.spec);
 }
 
 #[test]
@@ -272,8 +272,8 @@ fn the_early_end_of_a_run_does_not_hide_that_a_candidate_has_too_few_operations(
                 fail-fast = true\nrequire.ok = 30\n\
                 script = [{ when = { acknowledged = 20 }, fault = { kill = 'all' }, hold = '300ms' }]";
 
-    let mended = shrunk_and_mended(test);
-    assert_eq!(mended.verdict(), Verdict::Valid, "{:?}", mended.spec);
+    let fixed = shrunk_and_fixed(test);
+    assert_eq!(fixed.verdict(), Verdict::Valid, "{:?}", fixed.spec);
 }
 
 #[test]
@@ -315,9 +315,9 @@ fn a_real_test_that_has_ended_early_begins_with_little_more_time_than_it_has_use
 
 #[test]
 fn a_small_test_does_not_require_the_operations_that_only_its_bug_lets_succeed() {
-    // Once the bug is mended, a leader that is cut off answers no read.
-    let mended = shrunk_and_mended(&format!("require.ok-during-faults = 3\n{STALE_READ}"));
-    assert_eq!((mended.spec.require.ok_during_faults, mended.verdict()), (0, Verdict::Valid), "{:?}", mended.spec);
+    // Once the bug is fixed, a leader that is cut off answers no read.
+    let fixed = shrunk_and_fixed(&format!("require.ok-during-faults = 3\n{STALE_READ}"));
+    assert_eq!((fixed.spec.require.ok_during_faults, fixed.verdict()), (0, Verdict::Valid), "{:?}", fixed.spec);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The checks that a failed run has left `unknown`.
 //!
-//! A violation outweighs them. But once the defect is mended, a test that misses a step of its script, or that has too
+//! A violation outweighs them. But once the defect is fixed, a test that misses a step of its script, or that has too
 //! few operations for a check, is `unknown` instead of valid, and is useless as a regression test.
 
 use grudge_checkers::verdict::Verdict;

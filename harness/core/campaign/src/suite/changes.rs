@@ -23,7 +23,7 @@ pub struct Changes {
     pub since: Timestamp,
     /// They fail with a fingerprint that no recent failure had.
     pub new: Vec<String>,
-    /// They failed, and have passed often enough since to rule out chance.
+    /// They count as fixed: they failed, and have passed often enough since to rule out chance.
     pub mended: Vec<String>,
     /// They failed, and pass tonight, which may be chance.
     #[serde(default)]
@@ -55,7 +55,7 @@ impl Changes {
             }
 
             let is_known = row.triage.as_ref().is_some_and(|triage| known.contains(&triage.fingerprint));
-            let is_mended = |record: &FailureRecord| {
+            let is_fixed = |record: &FailureRecord| {
                 record.shows_repair(old.is_some_and(|old| follows_change(old, row)))
                     && record.fingerprint.as_ref().is_none_or(|fingerprint| !tonight.contains(fingerprint))
             };
@@ -64,7 +64,7 @@ impl Changes {
                 _ if fails(row) && is_known => &mut changes.still_failing,
                 (Some(old), _) if fails(row) && fails_alike(old, row) => &mut changes.still_failing,
                 _ if fails(row) => &mut changes.new,
-                (_, Some(record)) if is_mended(record) => {
+                (_, Some(record)) if is_fixed(record) => {
                     row.failures = None;
                     &mut changes.mended
                 }
@@ -84,12 +84,12 @@ impl Changes {
     pub fn text(&self) -> String {
         let mut lists = vec![
             ("new", &self.new),
-            ("mended", &self.mended),
+            ("fixed", &self.mended),
             ("still failing", &self.still_failing),
             ("slower", &self.slower),
         ];
         if !self.not_hit.is_empty() {
-            lists.push(("not hit tonight, and perhaps not mended", &self.not_hit));
+            lists.push(("not hit tonight, and perhaps not fixed", &self.not_hit));
         }
 
         let lines = lists.into_iter().map(|(title, names)| {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_defect_that_is_not_hit_is_not_mended() {
+    fn a_rare_defect_that_is_not_hit_is_not_fixed() {
         for nights in ["x.", "..x......", "x...x...x..."] {
             let changes = after_nights(nights);
             assert_eq!((changes.mended.len(), changes.not_hit.len()), (0, 1), "{nights}");
@@ -177,18 +177,18 @@ mod tests {
     }
 
     #[test]
-    fn a_regular_failure_is_mended_after_enough_passes() {
+    fn a_regular_failure_is_fixed_after_enough_passes() {
         assert_eq!(after_nights("xxxxx..").mended, ["etcd-lock-7"]);
     }
 
     #[test]
     fn a_pass_with_the_same_seed_mends_only_after_a_change() {
         let failed = [TestRow { checksum: Some(1), ..example().tests.remove(2) }];
-        let mended = |checksum| {
+        let fixed = |checksum| {
             let mut now = [TestRow { outcome: TestOutcome::Valid, checksum: Some(checksum), ..failed[0].clone() }];
             Changes::between(Timestamp::UNIX_EPOCH, &failed, &mut now).mended.len()
         };
-        assert_eq!((mended(1), mended(2)), (0, 1));
+        assert_eq!((fixed(1), fixed(2)), (0, 1));
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
         let text = Changes::between(Timestamp::UNIX_EPOCH, &before, &mut now).text();
         assert!(
             text.ends_with(
-                "- new: bug-7, broken-7\n- mended: etcd-lock-7\n- still failing: missed-7\n- slower: zab-lock-7\n"
+                "- new: bug-7, broken-7\n- fixed: etcd-lock-7\n- still failing: missed-7\n- slower: zab-lock-7\n"
             ),
             "{text}"
         );

@@ -1,11 +1,11 @@
-//! How often a test has failed over the nights, which tells a defect that is mended from one that was not hit.
+//! How often a test has failed over the nights, which tells a defect that is fixed from one that was not hit.
 
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{TestOutcome, TestStatus};
 use super::row::TestRow;
 
-/// A defect counts as mended if so many passes in a row are less likely than this while it exists.
+/// A defect counts as fixed if so many passes in a row are less likely than this while it exists.
 const SIGNIFICANCE: f64 = 0.05;
 /// A failure is forgotten after so many passes in a row.
 pub(super) const MAX_PASSES: u32 = 30;

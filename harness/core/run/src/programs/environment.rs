@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use grudge_linux::simulation;
 use grudge_testbed::system::System;
 
-/// The variables that are kept, beside Grudge's own and those that the system's file names.
+/// The variables that are kept, beside Grudge's own and those that the system file names.
 const KEPT: &[&str] = &[
     "PATH",
     "HOME",

@@ -1,4 +1,4 @@
-//! Commands on a node and requests to it, as a system's file declares them.
+//! Commands on a node and requests to it, as a system file declares them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -59,7 +59,7 @@ pub enum ClusterError {
     /// A command that prepares the cluster has failed.
     #[error("`{key}` failed on {node} ({status}); its log ends with:\n{log}", log = indented(log))]
     Command {
-        /// The key of the system's file that has the command.
+        /// The key of the system file that has the command.
         key: &'static str,
         /// The node's name.
         node: String,

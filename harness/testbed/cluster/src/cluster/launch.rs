@@ -152,7 +152,7 @@ impl Launcher {
         })
     }
 
-    /// Runs the command of that key of the system's file to its end.
+    /// Runs the command of that key of the system file to its end.
     pub(super) async fn run(
         &self,
         key: &'static str,

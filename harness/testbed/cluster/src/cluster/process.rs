@@ -200,7 +200,7 @@ impl NodeProcess {
         })
     }
 
-    /// Runs the command of that key of the system's file on the running node.
+    /// Runs the command of that key of the system file on the running node.
     pub(super) async fn run(
         &self,
         key: &'static str,

@@ -81,7 +81,7 @@ impl Job {
         }
     }
 
-    /// Repeats the call of that key of the system's file until it succeeds.
+    /// Repeats the call of that key of the system file until it succeeds.
     pub(super) async fn call(&self, key: &str, call: &NodeCall, while_down: WhileDown) -> Result<Called, FaultError> {
         let attempt = |number: usize| async move {
             let state = self.cluster.lock().await?;

@@ -440,7 +440,7 @@ pub struct ChangedFile {
 pub struct ActionResult {
     /// The node's name.
     pub node: String,
-    /// The output or response of each call, by its key in the system's file.
+    /// The output or response of each call, by its key in the system file.
     pub answers: BTreeMap<String, String>,
     /// Set if the node has exited, as the action allows it to.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -60,7 +60,7 @@ impl SecretMask {
         self.0.iter().find_map(|masked| masked.replace_beginning(kept))
     }
 
-    /// Masks a text of a system's file, and leaves its placeholders whole: a password may be `data`.
+    /// Masks a text of a system file, and leaves its placeholders whole: a password may be `data`.
     pub fn apply_to_template(&self, text: &str) -> String {
         self.0.iter().fold(text.to_owned(), |text, masked| masked.replace_outside_placeholders(&text))
     }

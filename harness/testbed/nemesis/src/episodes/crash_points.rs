@@ -197,7 +197,7 @@ fn mildest_crash(sketch: &Sketch<'_>) -> FaultKind {
 fn fail(sketch: &mut Sketch<'_>, kind: FileCall, call: Wait, form: ErrorForm) {
     let lasts = form == ErrorForm::Lasting;
 
-    // What an error has left undone may be mended by the next chore, or become harmful only by that.
+    // What an error has left undone may be fixed by the next chore, or become harmful only by that.
     let delay = SHORT_DOWNTIME + sketch.time(sketch.recovery(), if lasts { 100 } else { 20 }, 300);
 
     // A full disk is the more common error, but spares the routine writes into blocks that a file has already.

@@ -11,7 +11,7 @@ const RELEASE: &str = "{release}";
 /// The ends of the names of archives.
 const ARCHIVES: [&str; 4] = [".tar", ".tar.gz", ".tgz", ".tar.zst"];
 
-/// An image as a system's file names it: `db.tar`, `./layout:1.2` or `postgres:16`.
+/// An image as a system file names it: `db.tar`, `./layout:1.2` or `postgres:16`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 #[serde(try_from = "String", into = "String")]

@@ -56,7 +56,7 @@ pub(super) fn interpolate(mut rest: &str, variables: &Variables, notes: &mut Not
     Ok(filled + rest)
 }
 
-/// Returns true for a variable such as `DB_PASS`. Its author cannot mark it with `{env:…}`, as that of a system's file can.
+/// Returns true for a variable such as `DB_PASS`. Its author cannot mark it with `{env:…}`, as that of a system file can.
 pub(super) fn is_abbreviated_password(name: &str, value: &str) -> bool {
     // nginx's `proxy_pass` and its relatives have addresses.
     let is_other_word =

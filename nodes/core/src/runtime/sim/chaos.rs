@@ -116,7 +116,7 @@ pub(super) enum Undo {
         partition: u64,
     },
     Resume(NodeId),
-    MendDisk(NodeId),
+    HealDisk(NodeId),
 }
 
 fn partition(rng: &mut ChaCha8Rng, nodes: &[NodeId], alone: NodeId) -> Vec<DirectedLink> {

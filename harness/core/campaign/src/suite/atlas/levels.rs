@@ -62,7 +62,7 @@ pub(super) struct Counterexample {
 /// The knowledge about one level.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Finding {
-    /// None if the system's file does not say it.
+    /// None if the system file does not say it.
     pub promised: Option<bool>,
     /// The number of runs in which it was proven to hold.
     pub held: usize,

@@ -36,7 +36,7 @@ const MARGIN: usize = 9;
 /// The legend of the page.
 const KEY: &str = "\
 - **Levels** show what the system promises, and after the slash what its runs showed. `refuted` is a proof, and links to
-  its counterexample; `held` only says that no run showed a violation. `?` is a promise that the system's file does not
+  its counterexample; `held` only says that no run showed a violation. `?` is a promise that the system file does not
   state, or a level that no run decided. *Strong* is linearizable. *Session* is monotonic reads with read-your-writes.
   *Monotonic* is monotonic reads. *Eventual* is agreement of all nodes in the end, apart from writes whose
   outcome is unknown.

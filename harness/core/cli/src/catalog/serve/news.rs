@@ -119,7 +119,7 @@ impl<'c> News<'c> {
                 }
                 (self.list("New", &new))
                 (self.list("Seen before, and again", &with_state(DefectState::Ongoing)))
-                (self.list("Not seen, which does not show that they are mended", &with_state(DefectState::NotSeen)))
+                (self.list("Not seen, which does not show that they are fixed", &with_state(DefectState::NotSeen)))
                 (self.list("Without a verdict on the system", &undecided))
             }
         }

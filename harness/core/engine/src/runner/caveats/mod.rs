@@ -98,7 +98,7 @@ impl Caveat {
         }
 
         let sentence = "if a node is meant to refuse work after one until it is restarted, write \
-                        `restart-after-disk-errors = true` in the system's file";
+                        `restart-after-disk-errors = true` in the system file";
         Some(Caveat::warning("disk errors", sentence.to_owned()))
     }
 

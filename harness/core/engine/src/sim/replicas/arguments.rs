@@ -1,6 +1,6 @@
 //! The arguments of a simulated replica.
 //!
-//! A system's file has only the command that starts a node, and a user may add any option of `grudge node` to it. So
+//! A system file has only the command that starts a node, and a user may add any option of `grudge node` to it. So
 //! the command is parsed here, and all other code gets [`NodeArgs`].
 
 use std::cell::RefCell;

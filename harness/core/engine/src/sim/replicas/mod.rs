@@ -53,7 +53,7 @@ impl<'a> ReplicaTest<'a> {
 
         if system.clients().has_program() {
             return Err(Failure::BadArguments(format!(
-                "a client program (--client, or `client` in the system's file) is not supported in simulation: {}; use \
+                "a client program (--client, or `client` in the system file) is not supported in simulation: {}; use \
                  `grudge test`",
                 system.client.join(" ")
             )));
@@ -65,7 +65,7 @@ impl<'a> ReplicaTest<'a> {
         Ok(test)
     }
 
-    /// Returns true if the system's file describes no requests of its own.
+    /// Returns true if the system file describes no requests of its own.
     pub(super) fn has_builtin_clients(&self) -> bool {
         self.resolved.system().clients().kind() != ClientKind::Http
     }

@@ -1,4 +1,4 @@
-//! Actions that a system's file declares, such as a compaction, a handover of the lead, or the removal of a member.
+//! Actions that a system file declares, such as a compaction, a handover of the lead, or the removal of a member.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,7 +23,7 @@ use crate::fault::{ActionResult, Evidence, FaultError, Receipt, Targets};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ActionFault {
-    /// Its name in the system's file. It is empty in a fault that stands for all actions.
+    /// Its name in the system file. It is empty in a fault that stands for all actions.
     pub name: String,
     /// The nodes; a random one if absent.
     #[serde(default = "one")]
@@ -38,11 +38,7 @@ impl Definition for ActionFault {
     const ABOUT: &'static About = &About {
         on_hosts: true,
         must_be_named: true,
-        ..About::new(
-            "action",
-            "Perform an action that the system's file declares, such as a compaction",
-            (60, 120, 150),
-        )
+        ..About::new("action", "Perform an action that the system file declares, such as a compaction", (60, 120, 150))
     };
 
     type Target = Targets;

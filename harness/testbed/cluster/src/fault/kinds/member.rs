@@ -1,7 +1,7 @@
 //! Membership: a node is removed from its cluster by the others, loses its disk, and later joins as a new member.
 //!
 //! An operator replaces a machine in the same way. Only one node at a time: the other members decide both changes, and
-//! a new member gets the list of all members at its start. The system's file says how, by its action `member`. Systems
+//! a new member gets the list of all members at its start. The system file says how, by its action `member`. Systems
 //! with the protocol of etcd or ZooKeeper need none, since those have calls for members.
 
 use std::net::SocketAddr;

@@ -54,7 +54,7 @@ impl<R: Replica> World<R> {
             }
             Fault::SlowDisk(node) => {
                 self.disk(node, DiskFaults { slower: SLOWER, ..DiskFaults::default() });
-                Undo::MendDisk(node)
+                Undo::HealDisk(node)
             }
         }
     }
@@ -66,7 +66,7 @@ impl<R: Replica> World<R> {
             Undo::Heal { partition } if partition == self.partition => self.heal(),
             Undo::Heal { .. } => {}
             Undo::Resume(node) => self.resume(node),
-            Undo::MendDisk(node) => self.disk(node, DiskFaults::default()),
+            Undo::HealDisk(node) => self.disk(node, DiskFaults::default()),
         }
     }
 }
