@@ -71,9 +71,8 @@ impl Reader {
 
     /// Passes each page of a range to `take`, up to the end of the file that is mapped there.
     pub(super) fn read(&self, addresses: Range<u64>, mut take: impl FnMut(u64, &[u8]) -> Result<()>) -> Result<()> {
-        let mut buffer = Vec::new();
         for piece in pieces(addresses) {
-            buffer.resize((piece.end - piece.start) as usize, 0);
+            let mut buffer = vec![0; (piece.end - piece.start) as usize];
             let length = self.memory.read_at(&mut buffer, piece.start).unwrap_or(0);
 
             for (address, page) in piece.step_by(page_size()).zip(buffer[..length].chunks(page_size())) {
