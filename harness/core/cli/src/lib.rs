@@ -13,6 +13,7 @@ use grudge_reports::terminal::{self, print_error};
 use grudge_testbed::console::exit::{Exit, Failure, require_linux};
 use grudge_testbed::console::{heading, logging, program, width};
 use grudge_workloads::client::panic_is_contained;
+use helper::Helper;
 
 #[cfg(feature = "hosts")]
 mod agent;
@@ -32,6 +33,7 @@ mod export;
 mod firewall_args;
 #[doc(hidden)]
 pub mod help;
+mod helper;
 mod history;
 mod history_input;
 mod hold;
@@ -90,9 +92,9 @@ fn stored_path() -> impl TypedValueParser<Value = PathBuf> {
 /// consistency violations
 #[derive(Debug, Parser)]
 #[command(name = "grudge", version = env!("CARGO_PKG_VERSION"), long_version = grudge_reports::version(), after_help = AFTER_HELP, propagate_version = true)]
-struct Cli {
+struct Cli<C: Subcommand = Command> {
     #[command(subcommand)]
-    command: Command,
+    command: C,
     /// Print the full summary, and log more to standard error; repeat for more detail (-vv, -vvv)
     #[arg(short, long, global = true, action = ArgAction::Count)]
     verbose: u8,
@@ -155,41 +157,13 @@ enum Command {
     /// Measure how fast the planted bugs are found, to test grudge itself
     #[command(hide = true)]
     Hunt(hunt::HuntArgs),
-    /// Run one node of a built-in replica, such as `raft` or `zab`
-    Node(Box<grudge_nodes::command::NodeLine>),
+    #[command(flatten)]
+    Helper(Helper),
     /// Print a script that completes commands and options in your shell
     Completions(completions::CompletionsArgs),
     /// Write the manual pages into a folder
     #[command(hide = true)]
     Man(completions::ManArgs),
-    /// Run the node of a remote host; reads requests from standard input
-    #[command(hide = true)]
-    #[cfg(feature = "hosts")]
-    Agent(agent::AgentArgs),
-    /// Run one client; reads operations from standard input
-    #[command(hide = true)]
-    Client(client::ClientArgs),
-    /// Change the clocks of processes; reads a request from standard input
-    #[command(hide = true)]
-    Clock,
-    /// Stop one thread of another process until standard input ends
-    #[command(hide = true)]
-    Hold(hold::HoldArgs),
-    /// Be the first process of a node's container, and start the node's commands in it
-    #[command(hide = true)]
-    Container(container::ContainerArgs),
-    /// Serve the filesystem under a node's data folder that injects disk faults; reads requests from standard input
-    #[command(hide = true)]
-    Disk(disk::DiskArgs),
-    /// Be the world of a simulated run of programs
-    #[command(hide = true)]
-    World(Box<world::WorldArgs>),
-    /// Be the harness inside such a world
-    #[command(hide = true)]
-    Guest(world::GuestArgs),
-    /// Remove a temporary folder of a store if its owner is killed
-    #[command(hide = true)]
-    SweepScratch(world::SweepArgs),
 }
 
 impl Command {
@@ -207,20 +181,19 @@ impl Command {
 /// Returns the definition of the command line, for completions, man pages and tests of the documentation.
 #[must_use]
 pub fn command() -> clap::Command {
-    help::arrange(Cli::command())
+    help::arrange(Cli::<Command>::command())
 }
 
 /// Runs the command in the arguments. Never panics: a bug in the harness is an exit code, too.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
     let args = Vec::from_iter(args);
-    let cli = match Cli::try_parse_from(&args) {
+    let cli = match parse(&args) {
         Ok(cli) => cli,
         // The help is laid out only now, since the start of every node and client would pay for that.
         Err(error) => return refuse(&command().try_get_matches_from(&args).err().unwrap_or(error), &args),
     };
 
-    // These processes write logs of their own.
-    if !matches!(cli.command, Command::Node(_) | Command::Disk(_) | Command::Container(_)) {
+    if !matches!(&cli.command, Command::Helper(helper) if helper.writes_own_log()) {
         logging::init(cli.verbose, cli.quiet);
     }
 
@@ -243,6 +216,17 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> Exit {
         // The panic hook has printed the error.
         Err(_) => Exit::HarnessFailed,
     }
+}
+
+fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
+    let name = args.get(1).and_then(|name| name.to_str());
+    if !name.is_some_and(Helper::has_subcommand) {
+        return Cli::try_parse_from(args);
+    }
+
+    // Defining the options of all other commands would be a large part of a helper's start.
+    let Cli { command, verbose, quiet } = Cli::try_parse_from(args)?;
+    Ok(Cli { command: Command::Helper(command), verbose, quiet })
 }
 
 fn dispatch(command: Command) -> Result<Exit, Failure> {
@@ -276,19 +260,9 @@ fn dispatch(command: Command) -> Result<Exit, Failure> {
         Command::Doctor(args) => doctor::run(&args),
         Command::Completions(args) => completions::completions(&args),
         Command::Man(args) => completions::man(&args),
-        #[cfg(feature = "hosts")]
-        Command::Agent(args) => agent::run(&args),
-        Command::Client(args) => client::run(&args),
-        Command::Clock => clock::run(),
-        Command::Node(args) => node::run(&args),
-        Command::Hold(args) => hold::run(&args),
-        Command::Disk(args) => disk::run(&args),
-        Command::Container(args) => container::run(&args),
         Command::Debug(args) => debug::run(&args),
-        Command::World(args) => world::run(&args),
-        Command::Guest(args) => world::guest(&args),
-        Command::SweepScratch(args) => Ok(world::sweep(&args)),
         Command::Init(args) => init::run(&args),
+        Command::Helper(helper) => helper.run(),
     }
 }
 
