@@ -10,6 +10,7 @@
 #                  UNITS=usual for those about the operating system, and LTP=FOLDER adds an installation of the Linux Test
 #                  Project. It writes docs/sim-conformance.md
 # make book        the manual as a web site with a search, in target/book, with its links checked
+# make pictures    takes the pictures of the manual anew, from real runs; ONLY=serve for one
 # make example     the example of a user's crate, built and tested outside the workspace
 # make vm-test     tests on three virtual machines of the Vagrantfile, without KVM: half an hour, as root
 # make arm64-test  the tests that touch the kernel, and runs with each fault, on arm64: in emulated guests unless this machine
@@ -179,6 +180,12 @@ book: cargo
 	  || cargo install --locked --debug --root target/mdbook mdbook@$(MDBOOK)
 	target/mdbook/bin/mdbook build docs
 	python3 .ci/book/check_links.py target/book
+
+.PHONY: pictures
+pictures: build python
+	@.ci/need chromium chromium
+	@.ci/need "test -d /usr/share/fonts/truetype/dejavu" fonts-dejavu-core
+	target/python/bin/python -B .ci/book/pictures.py $(GRUDGE) $(ONLY)
 
 .PHONY: install package
 install: cargo

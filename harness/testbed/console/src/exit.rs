@@ -69,7 +69,7 @@ pub fn require_linux(what: &str) -> Result<(), Failure> {
     if grudge_linux::IS_LINUX { Ok(()) } else { Err(Failure::BadArguments(format!("{what} {NEEDS_LINUX}"))) }
 }
 
-const NEEDS_LINUX: &str = "needs Linux: run it in a virtual machine or a container, as docs/platforms.md shows";
+const NEEDS_LINUX: &str = "needs Linux: run it in a virtual machine or a container, as docs/containers.md shows";
 
 /// Returns the advice for a build that lacks a feature.
 pub fn how_to_build_with(feature: &str) -> String {

@@ -10,7 +10,7 @@ use grudge_testbed::client_binding;
 use super::{BEANSTALKD, MEILISEARCH, MONGODB, NATS, OVSDB, PATRONI, RABBITMQ, REDIS, Run, Shipped};
 use crate::binary::turn;
 
-const PAGE: &str = include_str!("../../../../docs/clients.md");
+const PAGE: &str = include_str!("README.md");
 
 const OPTIONS: &str = "--nodes 2 --concurrency 4 --recovery 10s";
 /// The length of a run on an idle machine, and the longest on a busy one.

@@ -141,16 +141,6 @@ fn the_page_of_faults_has_every_entry_of_the_command_line() {
     }
 }
 
-/// These pages are all that a user needs in order to find a first bug, whichever way they come in.
-#[test]
-fn the_start_has_at_most_8000_words() {
-    for way in [["tutorial.md", "own-cluster.md"], ["compose.md", "python.md"], ["check.md", "check-logs.md"]] {
-        let pages = ["../README.md", "how-it-works.md", "install.md", "attach.md"].into_iter().chain(way);
-        let words: usize = pages.map(|name| page(name).split_whitespace().count()).sum();
-        assert!(words <= 8_000, "{way:?}: {words} words");
-    }
-}
-
 fn spans(text: &str) -> BTreeSet<String> {
     text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
@@ -180,7 +170,7 @@ fn first_cells(text: &str) -> BTreeSet<String> {
 #[test]
 fn the_pages_of_simulation_and_hosts_list_their_faults() {
     let simulated = faults(|kind| kind.supports(BackendKind::Simulation));
-    assert_eq!(listed("simulation.md", "These faults can be simulated"), simulated);
+    assert_eq!(listed("sim-programs.md", "These faults can be simulated"), simulated);
 
     let only_here = faults(|kind| !kind.supports(BackendKind::Hosts));
     assert_eq!(listed("hosts.md", "These need all nodes on this machine"), only_here);

@@ -8,7 +8,7 @@
 //!
 //! The test fails if a lie that is not permitted is not `invalid`, or if the honest store is not `valid`. It also fails
 //! if a counterexample lacks an event, process, node or value that its sentence names, or has a row that differs from
-//! the history. It writes the table of `docs/lies.md`.
+//! the history. It writes the table of `README.md` in this folder.
 
 mod etcd_api;
 mod group;

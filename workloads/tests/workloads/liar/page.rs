@@ -1,4 +1,4 @@
-//! The table at the end of the manual's page, which has a row for each workload and a column for each lie.
+//! The table at the end of `README.md`, which has a row for each workload and a column for each lie.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use super::LIES;
 use super::lie::Lie;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/lies.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/workloads/liar/README.md");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
@@ -40,13 +40,13 @@ pub fn write_column(lie: Lie, cells: &[Cell]) {
 
 /// Keeps the tests of the other lies from writing the page.
 fn lock() -> File {
-    let file = File::open(PAGE).expect("the manual has the page");
+    let file = File::open(PAGE).expect("the page exists");
     file.lock().expect("the page can be locked");
     file
 }
 
 fn read() -> String {
-    fs::read_to_string(PAGE).expect("the manual has the page")
+    fs::read_to_string(PAGE).expect("the page exists")
 }
 
 fn table_start(page: &str) -> usize {

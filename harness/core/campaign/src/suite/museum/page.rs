@@ -11,7 +11,8 @@ use crate::suite::row::TestRow;
 
 const METHOD: &str = "\
 The command of a row installs its release, runs the test, and ends with exit code 1. With the options under *control* it
-runs the repaired release or the safe setting, and ends with 0. *Hits* are the runs that showed the expected finding.
+runs the fixed release or the safe setting instead, and should be valid. *Hits* are the runs of the test that showed the
+expected finding. *Clean* are the runs of the control that were valid; the suite fails unless all are.
 *Time* is the median of the whole command in those runs, without the installation.";
 
 const METHOD_OF_PLANTED: &str = "\
