@@ -197,6 +197,27 @@ fn only_a_revision_below_a_compaction_may_be_refused() {
     }
 }
 
+/// Formats a poll for the events from revision 2 on, by a process at a node.
+fn poll(process: &str, answer: &str) -> String {
+    format!(r#"{process} watch {{"from":2}} {answer};"#)
+}
+
+const FIRST_EVENT: &str = r#"{"start":2,"responses":[[[2,0,1]]],"progress":null}"#;
+
+#[test]
+fn a_watch_stays_open_while_another_node_refuses_its_client() {
+    let opened = poll("2@n1", r#"{"start":2,"responses":[],"progress":null}"#);
+    let refused = poll("1@n1", "!compacted") + &poll("2@n2", "!compacted");
+    expect("watch", &format!("{WRITES} {opened} {refused} {}", poll("2@n1", FIRST_EVENT)), "valid");
+}
+
+#[test]
+fn a_watch_that_overlaps_a_refusal_does_not_hide_a_later_one() {
+    let overlap = poll("1@n1", "( !compacted") + &poll("2@n1", FIRST_EVENT) + "1@n1 );";
+    expect("watch", &format!("{WRITES} {overlap} {}", poll("3@n1", FIRST_EVENT)), "a later watch from 2 got events");
+    expect("watch", &format!("{WRITES} {overlap}"), "valid");
+}
+
 #[test]
 fn a_container_stays_until_it_has_lost_its_last_child() {
     let used = "1 create null null; 1 add-child 1 1;";

@@ -33,13 +33,16 @@ pub fn history(steps: &str) -> History {
             [] => {}
             [seconds] => time += 1_000_000_000 * seconds.parse::<u64>().expect("seconds"),
             [process, ")"] => {
-                let (f, result) = open.remove(process).expect("it has begun");
-                row(process, f, "ok", result, "");
+                let (f, argument, result): (&str, &str, &str) = open.remove(process).expect("it has begun");
+                match result.strip_prefix('!') {
+                    Some(error) => row(process, f, "fail", argument, &format!(r#","error":"{error}""#)),
+                    None => row(process, f, "ok", result, ""),
+                }
             }
             [process, f, argument, ref end @ ..] => {
                 row(process, f, "invoke", argument, "");
                 match *end {
-                    ["(", result] => drop(open.insert(process, (f, result))),
+                    ["(", result] => drop(open.insert(process, (f, argument, result))),
                     ["?"] => row(process, f, "info", argument, ""),
                     ["!"] => row(process, f, "fail", argument, ""),
                     [failure] if failure.starts_with('!') => {

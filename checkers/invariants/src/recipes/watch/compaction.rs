@@ -41,8 +41,8 @@ pub(super) fn check<'h>(
 
     let served_from = served_watches(operations)?;
 
-    // For each node, the later watch that began at the lowest revision and got events.
-    let mut served: BTreeMap<Option<&str>, ServedWatch<'h>> = BTreeMap::new();
+    // For each node, the later watches that got events: the latest first, and then each that began at a lower revision.
+    let mut served: BTreeMap<Option<&str>, Vec<ServedWatch<'h>>> = BTreeMap::new();
     let mut refusals = Vec::new();
     let mut unexplained = None;
     for watch in operations.iter().rev().filter(|operation| operation.f() == "watch") {
@@ -50,9 +50,10 @@ pub(super) fn check<'h>(
         let Some(end) = watch.completion else { continue };
 
         if let Some(poll) = served_from.get(&watch.call) {
-            let new = ServedWatch { start: from, opened: watch.call, poll: *poll };
-            let lowest = served.entry(poll.node()).or_insert(new);
-            *lowest = if from <= lowest.start { new } else { *lowest };
+            let on_node = served.entry(poll.node()).or_default();
+            if on_node.last().is_none_or(|lowest| from <= lowest.start) {
+                on_node.push(ServedWatch { start: from, opened: watch.call, poll: *poll });
+            }
         }
 
         let begun = compactions.partition_point(|(call, _)| Some(*call) < watch.ret);
@@ -61,8 +62,10 @@ pub(super) fn check<'h>(
             continue;
         }
 
-        let later = served.get(&watch.node()).filter(|later| later.start <= from && watch.ret < Some(later.opened));
-        match later {
+        // A watch that was opened before the refusal had returned may have come before the compaction.
+        let on_node = served.get(&watch.node()).map_or_default(Vec::as_slice);
+        let opened_later = &on_node[..on_node.partition_point(|other| watch.ret < Some(other.opened))];
+        match opened_later.last().filter(|lowest| lowest.start <= from) {
             Some(ServedWatch { start, poll, .. }) => {
                 let words =
                     format!("was refused revision {from} as compacted, although a later watch from {start} got events");
@@ -82,17 +85,17 @@ pub(super) fn check<'h>(
 /// Returns the polls that have got the first events of a watch, by the position of the earliest call that may have opened it.
 ///
 /// A watch that is open may still deliver a revision that has been compacted since. Until it has, its client keeps asking for the
-/// same revision, so any of those polls to its node may have opened it.
+/// same revision, so any of those polls to its node may have opened it. What another node answers meanwhile does not close it.
 fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Operation<'h>>, String> {
-    let mut waiting: BTreeMap<Process, Waiting<'h>> = BTreeMap::new();
+    let mut waiting: BTreeMap<Request, FirstPolls<'h>> = BTreeMap::new();
     let mut served = BTreeMap::new();
 
     for poll in operations.iter().filter(|operation| operation.f() == "watch") {
         let StreamCall { from } = argument(poll)?;
         let Some(end) = poll.completion else { continue };
 
-        let earlier = waiting.remove(&poll.session()).filter(|earlier| earlier.from == from);
-        let mut first_polls = earlier.map(|earlier| earlier.first_polls).unwrap_or_default();
+        let request = Request { client: poll.session(), from };
+        let mut first_polls = waiting.remove(&request).unwrap_or_default();
         let on_this_node = *first_polls.entry(poll.node()).or_insert(poll.call);
 
         let has_events = succeeded(poll) && end.value["responses"][0].is_array();
@@ -100,16 +103,22 @@ fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Op
             let on_unknown_node = first_polls.get(&None).copied().unwrap_or(usize::MAX);
             served.insert(on_this_node.min(on_unknown_node), *poll);
         }
-        if !has_events && end.error.as_deref() != Some("compacted") {
-            waiting.insert(poll.session(), Waiting { from, first_polls });
+        if has_events || end.error.as_deref() == Some("compacted") {
+            first_polls.remove(&poll.node());
+        }
+        if !first_polls.is_empty() {
+            waiting.insert(request, first_polls);
         }
     }
     Ok(served)
 }
 
-/// A client that keeps asking for one revision.
-struct Waiting<'h> {
+/// A client's wish for the events from one revision on.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Request {
+    client: Process,
     from: i64,
-    /// The position of its first such call to each node.
-    first_polls: BTreeMap<Option<&'h str>, usize>,
 }
+
+/// For each node that has neither served nor refused a request yet, the position of the first call that has made it.
+type FirstPolls<'h> = BTreeMap<Option<&'h str>, usize>;
