@@ -16,10 +16,13 @@ const LOAD_OF_PAIR: Class = Class { mask: 0xbfe0_0000, value: 0x8860_0000 };
 const STORE: Class = Class { mask: 0x3fe0_0000, value: 0x0800_0000 };
 const STORE_OF_PAIR: Class = Class { mask: 0xbfe0_0000, value: 0x8820_0000 };
 
+/// `clrex`, which gives up the last exclusive load.
+const CLEAR: Class = Class { mask: 0xffff_f0ff, value: 0xd503_305f };
+
 /// Stands in for the processor's exclusive monitor during one series of steps.
 #[derive(Default)]
 pub(crate) struct Monitor {
-    /// The address of the last exclusive load, unless a store has followed.
+    /// The address of the last exclusive load, unless a store or a `clrex` has followed.
     address: Option<u64>,
 }
 
@@ -36,6 +39,8 @@ impl Monitor {
 
         if LOAD.has(&code) || LOAD_OF_PAIR.has(&code) {
             self.address = Some(address);
+        } else if CLEAR.has(&code) {
+            self.address = None;
         }
         let Some(bytes) = stored_by(&code, &registers.x) else { return Ok(false) };
 

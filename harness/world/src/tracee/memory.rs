@@ -66,6 +66,18 @@ impl Tracee {
         std::array::from_fn(|index| on_page.get(index).copied().unwrap_or(0))
     }
 
+    /// Does the same for the bytes of an instruction, which may lie in code that is only executable.
+    pub(crate) fn read_instruction<const N: usize>(self, address: u64) -> [u8; N] {
+        // An aligned word lies on one page.
+        let byte_at = |address: u64| {
+            let offset = address % size_of::<usize>() as u64;
+            self.read_code(address - offset).map_or(0, |word| word.to_ne_bytes()[offset as usize])
+        };
+
+        let bytewise = |_| std::array::from_fn(|index| byte_at(address.wrapping_add(index as u64)));
+        self.read(Pointer::new(address)).unwrap_or_else(bytewise)
+    }
+
     /// Reads an array, whose length the caller has limited.
     pub(crate) fn read_array<T: Plain>(self, first: Pointer<T>, count: usize) -> Result<Vec<T>, Errno> {
         self.gather(&[Buffer { start: first.cast(), length: count * size_of::<T>() }], count)

@@ -15,6 +15,9 @@ use crate::time::ClockKind;
 use crate::tracee::{CallRegisters, Emulated, Stop};
 use crate::wait::Wait;
 
+/// `SEGV_ACCERR`, the code of a SIGSEGV for an access that the protection of a page forbids.
+const FORBIDDEN_ACCESS: i32 = 2;
+
 /// How a thread goes on from a stop for a signal.
 struct Continuation {
     /// The signal that it gets, or 0.
@@ -278,6 +281,11 @@ impl World {
         let now = self.timeline.read(self.processes.machine_of(id), ClockKind::Monotonic);
         let mut registers = tracee.registers()?;
         let Some(instruction) = arch::emulate(tracee, &mut registers, now) else { return Ok(None) };
+
+        // Then the thread may not execute this code at all.
+        if tracee.signal_info()?.head.code == FORBIDDEN_ACCESS {
+            return Ok(None);
+        }
 
         tracee.set_registers(&registers)?;
         if !self.is_of_harness(id) {

@@ -108,7 +108,8 @@ probes! {
     wait_on_the_counter, unknown_number, interrupted_waits, end_of_a_child_before_its_signal, states_of_processes,
     start_of_a_process, start_of_a_zombie, stop_during_a_transfer, calls_that_must_not_wait, limit_of_core_files,
     timers_of_cpu_time, profile, cpu_time_of_another_thread, mapping_of_the_vdso, long_calls, trap_in_a_spin,
-    sendfile_to_a_slow_reader, pages_after_a_fork, wait_without_a_description
+    sendfile_to_a_slow_reader, pages_after_a_fork, wait_without_a_description, counter_in_code_that_is_only_executable,
+    counter_in_code_that_is_not_executable, spin_in_code_that_is_only_executable
 }
 
 #[test]

@@ -6,6 +6,7 @@ import fcntl
 import itertools
 import mmap
 import os
+import resource
 import select
 import signal
 import socket
@@ -555,7 +556,7 @@ def spin_lock():
 LOW_ADDRESSES = itertools.count(0x7000_0000, 1 << 16)
 
 
-def function(*types, x86_64=None, arm64=None):
+def function(*types, x86_64=None, arm64=None, protection=mmap.PROT_READ | mmap.PROT_EXEC):
     """Returns a function with the machine code for this processor, at a low address."""
     code = bytes.fromhex(arm64 if IS_ARM64 else x86_64)
     libc = ctypes.CDLL(None)
@@ -564,7 +565,7 @@ def function(*types, x86_64=None, arm64=None):
     wish = ctypes.c_void_p(next(LOW_ADDRESSES))
     address = libc.mmap(wish, len(code), mmap.PROT_WRITE, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, ctypes.c_long(0))
     ctypes.memmove(address, code, len(code))
-    libc.mprotect(ctypes.c_void_p(address), len(code), mmap.PROT_READ | mmap.PROT_EXEC)
+    libc.mprotect(ctypes.c_void_p(address), len(code), protection)
     return ctypes.CFUNCTYPE(ctypes.c_int, *types)(address)
 
 
@@ -630,6 +631,34 @@ def ticks_of_a_sleep():
     before = read_counter()
     time.sleep(0.5)
     print(round((read_counter() - before) % 2**32, -7))
+
+
+def counter_in_code_that_is_only_executable():
+    function(x86_64="0f31 c3", arm64="40e03bd5 c0035fd6", protection=mmap.PROT_EXEC)()
+    print("read")
+
+
+def counter_in_code_that_is_not_executable():
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if os.fork() == 0:
+        # The instruction is the last of its page, so that only it can fault. Behind it lies a `ret` that may be executed.
+        page = mmap.PAGESIZE
+        read = bytes.fromhex("40e03bd5" if IS_ARM64 else "0f31")
+        padding = "00" * (page - len(read)) + read.hex()
+        start = ctypes.cast(function(x86_64=padding + "c3", arm64=padding + "c0035fd6"), ctypes.c_void_p).value
+        ctypes.CDLL(None).mprotect(ctypes.c_void_p(start), page, 0)
+        ctypes.CFUNCTYPE(None)(start + page - len(read))()
+        os._exit(0)
+    print(os.waitstatus_to_exitcode(os.wait()[1]))
+
+
+def spin_in_code_that_is_only_executable():
+    # cmp dword [rdi], 0; jnz to that; ret. Or: ldr w1, [x0]; cbnz w1, to that; ret
+    wait = function(ctypes.c_void_p, x86_64="833f00 75fb c3", arm64="010040b9 e1ffff35 c0035fd6", protection=mmap.PROT_EXEC)
+    flag = ctypes.c_int(1)
+    threading.Timer(0.01, setattr, [flag, "value", 0]).start()
+    wait(ctypes.byref(flag))
+    print(flag.value)
 
 
 def count_in_upper_half_of_vector():
