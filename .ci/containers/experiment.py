@@ -23,6 +23,9 @@ WHOLE_PROC = "--security-opt unmask=ALL"
 ADDED = [f"--cap-add {name}" for name in ["SYS_ADMIN", "NET_ADMIN", "NET_RAW", "SYS_PTRACE"]]
 USUAL = [f"--cap-add {name}" for name in ["SYS_CHROOT", "DAC_OVERRIDE", "CHOWN", "KILL", "SETGID", "SETPCAP", "SETUID"]]
 
+# Podman's own limits are higher than some machines allow.
+LIMITS = ["--ulimit=nofile=16384", "--ulimit=nproc=16384"]
+
 # These checks are about programs of the image, and not about rights.
 ABOUT_PROGRAMS = {"conda", "systems"}
 
@@ -75,7 +78,7 @@ def cases() -> list[Case]:
 def run(image: str, case: Case, jobs: int) -> Result:
     flags = [word for flag in case.flags for word in flag.split(" ", 1)]
     inside = ["python3", "-", "few" if case.lacking else "all", str(jobs)]
-    command = ["podman", "run", "--rm", "--interactive", "--network", "none", *flags, image, *inside]
+    command = ["podman", "run", "--rm", "--interactive", "--network", "none", *LIMITS, *flags, image, *inside]
 
     with (HERE / "commands.py").open() as program:
         answer = json.loads(subprocess.run(command, stdin=program, stdout=subprocess.PIPE, check=True).stdout)
