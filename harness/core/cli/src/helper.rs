@@ -26,7 +26,7 @@ pub(super) enum Helper {
     Hold(hold::HoldArgs),
     /// Be the first process of a node's container, and start the node's commands in it
     #[command(hide = true)]
-    Container(container::ContainerArgs),
+    Container(Box<container::ContainerArgs>),
     /// Serve the filesystem under a node's data folder that injects disk faults; reads requests from standard input
     #[command(hide = true)]
     Disk(disk::DiskArgs),

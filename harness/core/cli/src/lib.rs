@@ -124,7 +124,7 @@ enum Command {
     /// Test a program for Maelstrom, with Maelstrom's options
     Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Check recorded histories for consistency violations
-    Check(check::CheckArgs),
+    Check(Box<check::CheckArgs>),
     /// Show the summary of an earlier run, search or suite, and write its report again
     Report(report::ReportArgs),
     /// Run a recorded run's faults again, and report whether the verdict is the same

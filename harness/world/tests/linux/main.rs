@@ -256,6 +256,7 @@ print(rounds)";
 
 #[test]
 fn a_long_computation_ends_although_it_passes_the_breakpoint_of_a_loop() {
+    // The breakpoint gives up after about 30,000 rounds. The others must fit into the limit on an emulated processor, too.
     let program = "
 import threading
 def count(most):
@@ -265,7 +266,7 @@ done = []
 threading.Timer(0.1, done.append, [True]).start()
 count(1 << 60)
 done.clear()
-count(1_000_000)";
+count(200_000)";
     assert_eq!(halts_before_end(program), 1);
 }
 
