@@ -120,7 +120,7 @@ pub(super) fn run(args: &TestArgs) -> Result<Exit, Failure> {
 /// Runs many seeds. Prints each result at once, and a summary at the end.
 fn run_series(args: &TestArgs, spec: &TestSpec, deployment: &Deployment) -> Result<Exit, Failure> {
     if !deployment.is_local() {
-        let sentence = "--seeds and --until-failure are not supported on remote hosts: use a suite with `seeds`";
+        let sentence = "--seeds and --until-failure are not supported on remote hosts: run one test for each --seed";
         return Err(Failure::BadArguments(sentence.to_owned()));
     }
 
