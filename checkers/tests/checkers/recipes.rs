@@ -212,6 +212,16 @@ fn a_watch_stays_open_while_another_node_refuses_its_client() {
 }
 
 #[test]
+fn the_answer_to_a_poll_without_a_node_says_nothing_about_any_node() {
+    let opened_here = poll("2@n1", r#"{"start":2,"responses":[],"progress":null}"#);
+    let served_somewhere = opened_here + &poll("1", "!compacted") + &poll("2", FIRST_EVENT);
+    expect("watch", &format!("{WRITES} {served_somewhere}"), "valid");
+
+    let refused_somewhere = poll("2", "!timeout") + &poll("1@n1", "!compacted") + &poll("2", "!compacted");
+    expect("watch", &format!("{WRITES} {refused_somewhere} {}", poll("2@n1", FIRST_EVENT)), "valid");
+}
+
+#[test]
 fn a_watch_that_overlaps_a_refusal_does_not_hide_a_later_one() {
     let overlap = poll("1@n1", "( !compacted") + &poll("2@n1", FIRST_EVENT) + "1@n1 );";
     expect("watch", &format!("{WRITES} {overlap} {}", poll("3@n1", FIRST_EVENT)), "a later watch from 2 got events");

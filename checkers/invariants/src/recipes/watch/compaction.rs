@@ -90,7 +90,10 @@ fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Op
     let mut waiting: BTreeMap<Request, FirstPolls<'h>> = BTreeMap::new();
     let mut served = BTreeMap::new();
 
-    for poll in operations.iter().filter(|operation| operation.f() == "watch") {
+    let polls = operations.iter().filter(|operation| operation.f() == "watch");
+    let names_nodes = polls.clone().any(|poll| poll.node().is_some());
+
+    for poll in polls {
         let StreamCall { from } = argument(poll)?;
         let Some(end) = poll.completion else { continue };
 
@@ -98,12 +101,14 @@ fn served_watches<'h>(operations: &[Operation<'h>]) -> Result<BTreeMap<usize, Op
         let mut first_polls = waiting.remove(&request).unwrap_or_default();
         let on_this_node = *first_polls.entry(poll.node()).or_insert(poll.call);
 
+        // Among several nodes, a poll without one may have opened a watch on any, but its answer says nothing about any.
+        let is_located = poll.node().is_some() || !names_nodes;
         let has_events = succeeded(poll) && end.value["responses"][0].is_array();
-        if has_events && end.value["start"] == from {
+        if is_located && has_events && end.value["start"] == from {
             let on_unknown_node = first_polls.get(&None).copied().unwrap_or(usize::MAX);
             served.insert(on_this_node.min(on_unknown_node), *poll);
         }
-        if has_events || end.error.as_deref() == Some("compacted") {
+        if is_located && (has_events || end.error.as_deref() == Some("compacted")) {
             first_polls.remove(&poll.node());
         }
         if !first_polls.is_empty() {
