@@ -33,7 +33,7 @@ class Studio:
 
     def run(self, arguments: str, exit_code: int) -> str:
         variables = os.environ | {"CLICOLOR_FORCE": "1", "COLUMNS": "100"}
-        command = [self.grudge, *arguments.split()]
+        command = [str(self.grudge), *arguments.split()]
         result = subprocess.run(command, cwd=self.folder, env=variables, capture_output=True, text=True, check=False)
         if result.returncode != exit_code:
             sys.exit(f"grudge {arguments} has ended with {result.returncode} instead of {exit_code}:\n{result.stderr}")
@@ -81,7 +81,7 @@ def serve(studio: Studio, file: Path) -> None:
     (studio.folder / "nightly.toml").write_text(suite.replace("set = {", 'set = { bugs = ["raft-stale-read"],'))
     studio.run("suite nightly.toml --sim --seed 2 --against store", exit_code=1)
 
-    command = [studio.grudge, "serve", "--listen", "127.0.0.1:0"]
+    command = [str(studio.grudge), "serve", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, cwd=studio.folder, stdout=subprocess.PIPE, text=True) as server:
         try:
             assert server.stdout is not None
