@@ -173,58 +173,54 @@ fn a_provider_whose_session_was_dropped_has_crashed() {
     }
 }
 
-#[test]
-fn a_watch_may_not_stay_silent() {
-    let poll = r#"1 watch {"from":2} {"start":2,"responses":[],"progress":null};"#;
-    expect("watch", &format!("{WRITES} {poll} +9; {poll} +6; {poll}"), "did not get revision 2");
-
-    let events = r#"1 watch {"from":2} {"start":2,"responses":[[[2,0,1]]],"progress":null}"#;
-    expect("watch", &format!("{WRITES} {poll} +4; {poll} {events}"), "valid");
-}
-
-#[test]
-fn only_a_revision_below_a_compaction_may_be_refused() {
-    let events = r#"2 watch {"from":2} {"start":2,"responses":[[[2,0,1]]],"progress":null};"#;
-    let empty = r#"2 watch {"from":2} {"start":2,"responses":[],"progress":null};"#;
-    for (steps, words) in [
-        (r#"0 compact 3; 1 watch {"from":2} !compacted"#, "valid"),
-        (r#"0 compact 3; 1 watch {"from":3} !compacted"#, "unless the system compacts by itself"),
-        (r#"1 watch {"from":3} !compacted"#, "valid"),
-        (&format!(r#"1 watch {{"from":3}} !compacted; {events}"#), "a later watch from 2 got events"),
-        (&format!(r#"{empty} 1 watch {{"from":3}} !compacted; {events}"#), "valid"),
-    ] {
-        expect("watch", &format!("{WRITES} {events} {steps}"), words);
-    }
-}
-
 /// Formats a poll for the events from revision 2 on, by a process at a node.
 fn poll(process: &str, answer: &str) -> String {
     format!(r#"{process} watch {{"from":2}} {answer};"#)
 }
 
+const NO_EVENT: &str = r#"{"start":2,"responses":[],"progress":null}"#;
 const FIRST_EVENT: &str = r#"{"start":2,"responses":[[[2,0,1]]],"progress":null}"#;
+const FIRST_EVENT_OF_A_NEW_WATCH: &str = r#"{"start":2,"new":true,"responses":[[[2,0,1]]],"progress":null}"#;
 
 #[test]
-fn a_watch_stays_open_while_another_node_refuses_its_client() {
-    let opened = poll("2@n1", r#"{"start":2,"responses":[],"progress":null}"#);
-    let refused = poll("1@n1", "!compacted") + &poll("2@n2", "!compacted");
-    expect("watch", &format!("{WRITES} {opened} {refused} {}", poll("2@n1", FIRST_EVENT)), "valid");
+fn a_watch_may_not_stay_silent() {
+    let empty = poll("1", NO_EVENT);
+    expect("watch", &format!("{WRITES} {empty} +9; {empty} +6; {empty}"), "did not get revision 2");
+    expect("watch", &format!("{WRITES} {empty} +4; {empty} {}", poll("1", FIRST_EVENT)), "valid");
 }
 
 #[test]
-fn the_answer_to_a_poll_without_a_node_says_nothing_about_any_node() {
-    let opened_here = poll("2@n1", r#"{"start":2,"responses":[],"progress":null}"#);
-    let served_somewhere = opened_here + &poll("1", "!compacted") + &poll("2", FIRST_EVENT);
-    expect("watch", &format!("{WRITES} {served_somewhere}"), "valid");
+fn only_a_revision_below_a_compaction_may_be_refused() {
+    let events = poll("2", FIRST_EVENT);
+    for (steps, words) in [
+        (r#"0 compact 3; 1 watch {"from":2} !compacted"#, "valid"),
+        (r#"0 compact 3; 1 watch {"from":3} !compacted"#, "unless the system compacts by itself"),
+        (r#"1 watch {"from":3} !compacted"#, "valid"),
+    ] {
+        expect("watch", &format!("{WRITES} {events} {steps}"), words);
+    }
+}
 
-    let refused_somewhere = poll("2", "!timeout") + &poll("1@n1", "!compacted") + &poll("2", "!compacted");
-    expect("watch", &format!("{WRITES} {refused_somewhere} {}", poll("2@n1", FIRST_EVENT)), "valid");
+#[test]
+fn a_node_may_not_serve_a_new_watch_from_a_revision_that_it_has_refused() {
+    for (refused, served, answer, words) in [
+        ("1@n1", "2@n1", FIRST_EVENT_OF_A_NEW_WATCH, "a later watch from 2 got events"),
+        // This watch may have been open before the compaction.
+        ("1@n1", "2@n1", FIRST_EVENT, "valid"),
+        // Another node may not have compacted yet.
+        ("1@n1", "2@n2", FIRST_EVENT_OF_A_NEW_WATCH, "valid"),
+        ("1", "2@n1", FIRST_EVENT_OF_A_NEW_WATCH, "valid"),
+        ("1", "2", FIRST_EVENT_OF_A_NEW_WATCH, "valid"),
+    ] {
+        expect("watch", &format!("{WRITES} {} {}", poll(refused, "!compacted"), poll(served, answer)), words);
+    }
 }
 
 #[test]
 fn a_watch_that_overlaps_a_refusal_does_not_hide_a_later_one() {
-    let overlap = poll("1@n1", "( !compacted") + &poll("2@n1", FIRST_EVENT) + "1@n1 );";
-    expect("watch", &format!("{WRITES} {overlap} {}", poll("3@n1", FIRST_EVENT)), "a later watch from 2 got events");
+    let overlap = poll("1@n1", "( !compacted") + &poll("2@n1", FIRST_EVENT_OF_A_NEW_WATCH) + "1@n1 );";
+    let later = poll("3@n1", FIRST_EVENT_OF_A_NEW_WATCH);
+    expect("watch", &format!("{WRITES} {overlap} {later}"), "a later watch from 2 got events");
     expect("watch", &format!("{WRITES} {overlap}"), "valid");
 }
 

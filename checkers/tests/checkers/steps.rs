@@ -7,6 +7,14 @@ use grudge_checkers::history::{History, json};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::verdict::Verdict;
 
+struct Call<'s> {
+    process: &'s str,
+    f: &'s str,
+    argument: &'s str,
+    /// The words that say how it ends.
+    end: Vec<&'s str>,
+}
+
 /// Parses steps, which `;` separates.
 ///
 /// A step is `process f argument result [version]`, where the result `?` is unknown, and `!` or `!error` a failure.
@@ -29,30 +37,34 @@ pub fn history(steps: &str) -> History {
             rows.push('\n');
         };
 
-        match step.split_whitespace().collect::<Vec<_>>()[..] {
-            [] => {}
-            [seconds] => time += 1_000_000_000 * seconds.parse::<u64>().expect("seconds"),
-            [process, ")"] => {
-                let (f, argument, result): (&str, &str, &str) = open.remove(process).expect("it has begun");
-                match result.strip_prefix('!') {
-                    Some(error) => row(process, f, "fail", argument, &format!(r#","error":"{error}""#)),
-                    None => row(process, f, "ok", result, ""),
-                }
+        let ended = match step.split_whitespace().collect::<Vec<_>>()[..] {
+            [] => continue,
+            [seconds] => {
+                time += 1_000_000_000 * seconds.parse::<u64>().expect("seconds");
+                continue;
+            }
+            [process, ")"] => open.remove(process).expect("it has begun"),
+            [process, f, argument, "(", result] => {
+                row(process, f, "invoke", argument, "");
+                open.insert(process, Call { process, f, argument, end: vec![result] });
+                continue;
             }
             [process, f, argument, ref end @ ..] => {
                 row(process, f, "invoke", argument, "");
-                match *end {
-                    ["(", result] => drop(open.insert(process, (f, argument, result))),
-                    ["?"] => row(process, f, "info", argument, ""),
-                    ["!"] => row(process, f, "fail", argument, ""),
-                    [failure] if failure.starts_with('!') => {
-                        row(process, f, "fail", argument, &format!(r#","error":"{}""#, &failure[1..]))
-                    }
-                    [result, version] => row(process, f, "ok", result, &format!(r#","version":{version}"#)),
-                    _ => row(process, f, "ok", end.first().unwrap_or(&argument), ""),
-                }
+                Call { process, f, argument, end: end.to_vec() }
             }
             _ => panic!("`{step}` is no step"),
+        };
+
+        let Call { process, f, argument, end } = ended;
+        match end[..] {
+            ["?"] => row(process, f, "info", argument, ""),
+            ["!"] => row(process, f, "fail", argument, ""),
+            [failure] if let Some(error) = failure.strip_prefix('!') => {
+                row(process, f, "fail", argument, &format!(r#","error":"{error}""#));
+            }
+            [result, version] => row(process, f, "ok", result, &format!(r#","version":{version}"#)),
+            _ => row(process, f, "ok", end.first().unwrap_or(&argument), ""),
         }
     }
 

@@ -29,7 +29,8 @@ impl EtcdWatch {
         wants_progress: bool,
     ) -> Result<Outcome, RequestError> {
         // `next` stays unset until this operation succeeds, so an error makes the following one open a new watch.
-        if self.next.take() != Some(from) {
+        let is_new = self.next.take() != Some(from);
+        if is_new {
             session.watch(Span::Directory(ROOT), from).await?;
             self.start = from;
         }
@@ -61,7 +62,12 @@ impl EtcdWatch {
         }
 
         self.next = last.checked_add(1).filter(|_| open);
-        Ok(Outcome::ok(json!({ "start": self.start, "responses": responses, "progress": progress }), Some(last)))
+
+        let mut part = json!({ "start": self.start, "responses": responses, "progress": progress });
+        if is_new {
+            part["new"] = Value::Bool(true);
+        }
+        Ok(Outcome::ok(part, Some(last)))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The value of a `watch` is `{"start": 2, "responses": [[[5, 0, 17], [5, 3, null]]], "progress": 5}`: the revision at which
 //! the watch was created, the next responses with revision, key and value of each event, and optionally a progress
-//! notification after them.
+//! notification after them. `"new": true` says that this call has created the watch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
