@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::{env, fs};
 
-use crate::kernel::procfs::process::{Process, Status};
+use crate::kernel::own_status;
+use crate::kernel::procfs::process::Status;
 
 /// The files that Podman and Docker put into each container.
 const MARK_OF_PODMAN: &str = "/run/.containerenv";
@@ -68,8 +69,7 @@ pub enum Grant {
 }
 
 impl Grant {
-    fn is_withheld(self) -> bool {
-        let status = own_status();
+    fn is_withheld(self, status: Option<&Status>) -> bool {
         match self {
             Grant::Capability(capability) => capability.is_absent_from(status.and_then(|status| status.capbnd)),
             Grant::Fuse => !Path::new("/dev/fuse").exists(),
@@ -102,7 +102,8 @@ impl Grant {
 /// Returns the remedy for the failure of something that needs these rights, if this process is in a container that lacks
 /// some of them.
 pub fn remedy(needed: &[Grant]) -> Option<String> {
-    let mut withheld: Vec<Grant> = needed.iter().copied().filter(|grant| grant.is_withheld()).collect();
+    let status = own_status();
+    let mut withheld: Vec<Grant> = needed.iter().copied().filter(|grant| grant.is_withheld(status.as_ref())).collect();
     if withheld.is_empty() || !is_in_container() {
         return None;
     }
@@ -118,10 +119,6 @@ pub fn remedy(needed: &[Grant]) -> Option<String> {
 fn is_in_container() -> bool {
     [MARK_OF_PODMAN, MARK_OF_DOCKER].iter().any(|file| Path::new(file).exists())
         || MARKING_VARIABLES.iter().any(|name| env::var_os(name).is_some())
-}
-
-fn own_status() -> Option<Status> {
-    Process::myself().and_then(|myself| myself.status()).ok()
 }
 
 /// Returns the text of a file about this process; it is empty if the kernel has none.

@@ -7,8 +7,13 @@ pub use nix::sys::{prctl, ptrace};
 pub use nix::unistd::{pipe2, syncfs};
 pub use nix::{mount, sched};
 pub use procfs;
-use procfs::process::Process;
+use procfs::process::{Process, Status};
 pub use rustix::process::{PidfdFlags, pidfd_open, pidfd_send_signal};
+
+/// Returns what `/proc/self/status` says.
+pub fn own_status() -> Option<Status> {
+    Process::myself().and_then(|myself| myself.status()).ok()
+}
 
 /// Returns the bytes that this process has in memory.
 pub fn resident_memory() -> Option<u64> {
@@ -18,6 +23,6 @@ pub fn resident_memory() -> Option<u64> {
 
 /// Returns the most bytes that this process has had in memory.
 pub fn peak_memory() -> Option<u64> {
-    let kibibytes = Process::myself().and_then(|myself| myself.status()).ok()?.vmhwm?;
+    let kibibytes = own_status()?.vmhwm?;
     Some(kibibytes * 1024)
 }

@@ -52,7 +52,7 @@ pub use packet_probe::{Burst, HEADER, MIN_PAYLOAD, Sample, Samples, Transfer, Wa
 pub use probe_socket::{DeliveredLinks, ProbeSocket, REPEAT};
 pub use switch::{BUCKET, LinkConditions, PacketCounters, QUEUE};
 
-use crate::kernel::procfs::process::Process;
+use crate::kernel::own_status;
 
 /// The problem of a process that may not configure networks.
 pub const NO_NET_ADMIN: &str = "this process lacks the capability CAP_NET_ADMIN";
@@ -70,6 +70,5 @@ pub struct Resets {
 /// Returns false if this process is known to lack the right to create links.
 pub fn may_configure_networks() -> bool {
     const CAP_NET_ADMIN: u64 = 1 << 12;
-    let status = Process::myself().and_then(|myself| myself.status());
-    !status.is_ok_and(|status| status.capeff & CAP_NET_ADMIN == 0)
+    own_status().is_none_or(|status| status.capeff & CAP_NET_ADMIN != 0)
 }

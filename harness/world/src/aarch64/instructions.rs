@@ -86,7 +86,7 @@ pub(super) fn is_hidden_feature(name: &str) -> bool {
 
 /// Executes the instruction at which a thread with these registers has faulted, if it is one of these.
 pub(crate) fn emulate(tracee: Tracee, registers: &mut Registers, now: Duration) -> Option<Emulated> {
-    let instruction = u32::from_le_bytes(tracee.read_instruction(registers.pc));
+    let instruction = u32::from_le_bytes(tracee.read_mapped(registers.pc));
     let (emulated, value) = match instruction & !DESTINATION {
         READ_RATE => (Emulated::Identity, TICKS),
         READ_COUNTER | READ_COUNTER_IN_ORDER => (Emulated::Counter, now.as_nanos() as u64),

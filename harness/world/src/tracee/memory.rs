@@ -56,26 +56,17 @@ impl Tracee {
         if pointer.is_null() { Ok(None) } else { self.read(pointer).map(Some) }
     }
 
-    /// Reads some bytes. Those on a page that it does not have are zeros.
+    /// Reads some bytes, also of code that is only executable. Those on a page that it does not have are zeros.
     pub(crate) fn read_mapped<const N: usize>(self, address: u64) -> [u8; N] {
         if let Ok(bytes) = self.read(Pointer::new(address)) {
             return bytes;
         }
 
-        let on_page = self.read_array(Pointer::new(address), N.min(rest_of_page(address))).unwrap_or_default();
-        std::array::from_fn(|index| on_page.get(index).copied().unwrap_or(0))
-    }
-
-    /// Does the same for the bytes of an instruction, which may lie in code that is only executable.
-    pub(crate) fn read_instruction<const N: usize>(self, address: u64) -> [u8; N] {
         // An aligned word lies on one page.
-        let byte_at = |address: u64| {
-            let offset = address % size_of::<usize>() as u64;
-            self.read_code(address - offset).map_or(0, |word| word.to_ne_bytes()[offset as usize])
-        };
-
-        let bytewise = |_| std::array::from_fn(|index| byte_at(address.wrapping_add(index as u64)));
-        self.read(Pointer::new(address)).unwrap_or_else(bytewise)
+        let offset = address % size_of::<usize>() as u64;
+        let words = (address - offset..=u64::MAX).step_by(size_of::<usize>());
+        let mut bytes = words.flat_map(|word| self.read_code(word).unwrap_or(0).to_ne_bytes()).skip(offset as usize);
+        std::array::from_fn(|_| bytes.next().unwrap_or(0))
     }
 
     /// Reads an array, whose length the caller has limited.

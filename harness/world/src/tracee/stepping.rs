@@ -26,9 +26,9 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    pub(crate) fn of(tracee: Tracee) -> Result<Position, Halt> {
+    fn of(tracee: Tracee) -> Result<Position, Halt> {
         let registers = tracee.registers()?;
-        Ok(Position { registers, code: tracee.read_instruction(registers.instruction()) })
+        Ok(Position { registers, code: tracee.read_mapped(registers.instruction()) })
     }
 
     pub(crate) fn address(&self) -> u64 {

@@ -77,7 +77,7 @@ impl CounterRead {
 
 /// Executes the instruction at which a thread with these registers has faulted, if it is one of these.
 pub(crate) fn emulate(tracee: Tracee, registers: &mut Registers, now: Duration) -> Option<Emulated> {
-    let code: [u8; 3] = tracee.read_instruction(registers.rip);
+    let code: [u8; 3] = tracee.read_mapped(registers.rip);
     if code.starts_with(&CPUID) {
         let answer = identify(registers.rax as u32, registers.rcx as u32);
         [registers.rax, registers.rbx, registers.rcx, registers.rdx] = answer.map(u64::from);

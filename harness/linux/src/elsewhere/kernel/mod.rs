@@ -6,6 +6,10 @@ pub mod procfs;
 pub use calls::*;
 use nix::sys::resource::{UsageWho, getrusage};
 
+pub fn own_status() -> Option<procfs::process::Status> {
+    None
+}
+
 /// Returns the peak instead, which passes a limit at the same moment.
 pub fn resident_memory() -> Option<u64> {
     peak_memory()
