@@ -275,7 +275,7 @@ fn bars(events: &[Event]) -> (Vec<String>, Vec<Bar<'_>>) {
 }
 
 fn row_name(call: &Event) -> String {
-    call.client_name().map_or_else(|| format!("process {}", call.process), |name| cut(name, MAX_BAR_LETTERS))
+    call.client_name().map_or_else(|| format!("client {}", call.process), |name| cut(name, MAX_BAR_LETTERS))
 }
 
 impl Bar<'_> {
@@ -390,7 +390,7 @@ mod tests {
         history.events[0].extra.push(("process-name".to_owned(), "<ann>".to_owned()));
 
         let svg = svg(&Witness { key: None, reason: String::new(), events: history.events });
-        assert!(svg.contains(">&lt;ann&gt;</text>") && !svg.contains("process 24"), "{svg}");
+        assert!(svg.contains(">&lt;ann&gt;</text>") && !svg.contains("client 24"), "{svg}");
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub use self::record::{CheckRecord, Doubt, FailedNode, FailureClass, Warning, ov
 use crate::plan::{self, Searched};
 
 /// The reason why a check of final reads has no verdict.
-const NO_FINAL_READS: &str = "the run ended before every worker had made its final reads";
+const NO_FINAL_READS: &str = "the run ended before every client had made its final reads";
 
 /// Limits of an informational check, which may not take as long as a required one.
 pub(crate) const INFORMATIONAL: Limits = Limits { time: Duration::from_secs(10), memory: 100 << 20 };

@@ -124,7 +124,7 @@ fn wrong_count(history: &PairedHistory<'_>) -> Option<Diagnosis> {
             let writes = keys.entry(reading["key"].as_u64()).or_default();
             let found = || {
                 let key = &reading["key"];
-                format!("process {} found version {version} of key {key} ({})", operation.process(), operation.events())
+                format!("client {} found version {version} of key {key} ({})", operation.process(), operation.events())
             };
 
             let most = writes.possible.partition_point(|call| *call < end.index);

@@ -113,7 +113,7 @@ pub enum Unsupported {
     #[error("the plan of your test cannot be read: {0}")]
     Plan(String),
     /// A number that makes no sense.
-    #[error("workload `{name}` needs at least one worker, one key and a rate above 0")]
+    #[error("workload `{name}` needs at least one client, one key and a rate above 0")]
     Options {
         /// The name.
         name: &'static str,

@@ -1,9 +1,9 @@
-//! The processes and events that a sentence of a checker mentions, for readers who know them by other names.
+//! The clients and events that a sentence of a checker mentions, for readers who know them by other names.
 
 /// A phrase in a sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mention {
-    /// `process 3`
+    /// `client 3`, by its number in the column `process`. Errors about that column, and stored results, say `process 3`.
     Process(u64),
     /// `event 7`
     Event(u64),
@@ -38,7 +38,8 @@ fn mention(text: &str) -> Option<(Mention, &str)> {
     }
 
     let event = number_after("event ", text).map(|(index, rest)| (Mention::Event(index), rest));
-    event.or_else(|| number_after("process ", text).map(|(number, rest)| (Mention::Process(number), rest)))
+    let client = || number_after("client ", text).or_else(|| number_after("process ", text));
+    event.or_else(|| client().map(|(number, rest)| (Mention::Process(number), rest)))
 }
 
 fn number_after<'t>(word: &str, text: &'t str) -> Option<(u64, &'t str)> {
@@ -65,7 +66,7 @@ mod tests {
 
     #[test]
     fn values_that_look_like_mentions_stay() {
-        let sentence = r#"process 12 read "a \" process 1" of `event 2` (events 3 and 4), then event 5"#;
+        let sentence = r#"client 12 read "a \" process 1" of `event 2` (events 3 and 4), then event 5"#;
         let replaced = replace(sentence, |mention| Some(format!("{mention:?}")));
         assert_eq!(replaced, r#"Process(12) read "a \" process 1" of `event 2` (Events(3, 4)), then Event(5)"#);
     }

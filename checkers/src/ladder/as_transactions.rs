@@ -66,7 +66,7 @@ pub(super) fn sequential(record: &RegisterRecord<'_>, limits: &Limits) -> Option
         Verdict::Valid => Some(Verdict::Valid),
         Verdict::Unknown { .. } => None,
         Verdict::Invalid { witness } => {
-            let reason = "no order of these operations is legal and keeps the order of each process".to_owned();
+            let reason = "no order of these operations is legal and keeps the order of each client".to_owned();
 
             // Each call became two events.
             let calls = witness.events.iter().map(|event| event.index as usize / 2);

@@ -241,7 +241,7 @@ impl Ladder {
     }
 }
 
-/// `monotonic reads: broken: process 1 read …`
+/// `monotonic reads: broken: client 1 read …`
 impl fmt::Display for Rung {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.level.words())?;

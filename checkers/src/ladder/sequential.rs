@@ -54,7 +54,7 @@ pub(super) fn search(record: &RegisterRecord<'_>, limits: &Limits) -> Verdict {
             let calls = shrink(record, all, SearchBounds { left: budget, deadline });
             let described: Vec<String> = calls.iter().map(|&call| record.describe(call)).collect();
             let reason = format!(
-                "no order of these operations that keeps the order of each process is legal: {}",
+                "no order of these operations that keeps the order of each client is legal: {}",
                 described.join("; ")
             );
             Verdict::Invalid { witness: record.witness(reason, calls) }

@@ -14,7 +14,7 @@ pub(super) fn translate(judgement: &mut Judgement, timeline: &Timeline<'_>, log:
         *sentence = mentions::replace(sentence, |mention| match mention {
             Mention::Event(index) | Mention::Events(index, _) => place(index),
             Mention::Process(number) => Some(match log.client_name(timeline.client_of(number)) {
-                Some(name) if name.starts_with(|first: char| first.is_ascii_digit()) => format!("process {name}"),
+                Some(name) if name.starts_with(|first: char| first.is_ascii_digit()) => format!("client {name}"),
                 Some(name) => name,
                 None if timeline.has_only_earlier_writes(number) => "an earlier client".to_owned(),
                 None => "a client".to_owned(),

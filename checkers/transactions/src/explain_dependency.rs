@@ -128,7 +128,7 @@ impl TxnExplainer<'_> {
             VersionOrderReason::ReadThenWritten(_) => {
                 format!("the writer of {} had read {}", value(after), value(before))
             }
-            VersionOrderReason::Process(..) => format!("one process saw {} before {}", value(before), value(after)),
+            VersionOrderReason::Process(..) => format!("one client saw {} before {}", value(before), value(after)),
             VersionOrderReason::RealTime(..) => format!("{} was seen before {}", value(before), value(after)),
         };
 

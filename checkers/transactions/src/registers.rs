@@ -343,7 +343,7 @@ impl VersionOrderReason {
     fn describe(self, names: &[String]) -> String {
         match (self, names) {
             (VersionOrderReason::Process(..), [one, other]) => {
-                format!("one process saw the first in {one} and the second in {other}")
+                format!("one client saw the first in {one} and the second in {other}")
             }
             (VersionOrderReason::RealTime(..), [one, other]) => {
                 format!("{one} saw the first and returned before {other}, which saw the second, was invoked")

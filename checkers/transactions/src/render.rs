@@ -12,7 +12,7 @@ impl Cycle {
     pub fn dot(&self) -> String {
         let mut dot = String::from("digraph cycle {\n  node [shape=box]\n");
         for (number, transaction) in self.transactions.iter().enumerate() {
-            let label = format!("T{}: process {}\n{}", number + 1, transaction.process, transaction.text);
+            let label = format!("T{}: client {}\n{}", number + 1, transaction.process, transaction.text);
             writeln!(dot, "  T{} [label={label:?}]", number + 1).expect("writing to a string cannot fail");
         }
 
@@ -87,7 +87,7 @@ impl<'c> Row<'c> {
             left += width;
         }
 
-        Row { title: format!("T{}, process {}", index + 1, shown.process), top: TOP + index * ROW_HEIGHT, cells }
+        Row { title: format!("T{}, client {}", index + 1, shown.process), top: TOP + index * ROW_HEIGHT, cells }
     }
 
     fn draw(&self, svg: &mut String) {

@@ -1,4 +1,4 @@
-"""Clients perform operations. Each worker has one, in a process of its own."""
+"""Clients perform operations. Each runs in a process of its own."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Generators say which operation a free worker invokes next."""
+"""Generators say which operation a free client invokes next."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ Script = Generator[Op, Any, None]
 
 
 class Gen:
-    """A generator, which all workers share. Times are seconds."""
+    """A generator, which all clients share. Times are seconds."""
 
     def __init__(self, kind: str, content: object) -> None:
         self.kind = kind
@@ -49,7 +49,7 @@ class Gen:
 
     @staticmethod
     def script(function: Callable[[Dice], Script]) -> Gen:
-        """Runs a generator function in each worker. A `yield` returns the result, or raises `Fail` or `Info`."""
+        """Runs a generator function in each client. A `yield` returns the result, or raises `Fail` or `Info`."""
         return Gen("script", function)
 
     @staticmethod
@@ -94,12 +94,14 @@ class Gen:
         """Repeats each operation until it succeeds."""
         return Gen("until-ok", self)
 
-    def each_worker(self) -> Gen:
-        """Gives each worker a copy of its own."""
-        return Gen("each-worker", self)
+    def each_client(self) -> Gen:
+        """Gives each client a copy of its own."""
+        return Gen("each-client", self)
+
+    each_worker = each_client
 
     def each_key(self, at_once: int = 1) -> Gen:
-        """Runs a copy on each of the keys "0", "1" and so on. When a copy ends, its workers take a fresh key."""
+        """Runs a copy on each of the keys "0", "1" and so on. When a copy ends, its clients take a fresh key."""
         return Gen("each-key", (at_once, self))
 
     def each_used_key(self) -> Gen:

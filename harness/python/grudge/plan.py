@@ -17,7 +17,7 @@ class Plan(NamedTuple):
     main: Gen
     """The operations while faults come and go."""
     last: Gen | None = None
-    """What each worker does after the last fault. It repeats each operation until that succeeds."""
+    """What each client does after the last fault. It repeats each operation until that succeeds."""
     checks: Sequence[Check] = ()
     integrity: Literal["registers", "eventual-registers", "sets"] | None = None
     """Adds last reads of all keys, and the checks for lost and invented writes."""

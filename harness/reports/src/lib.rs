@@ -204,7 +204,7 @@ impl Results {
         let reached = self.total().sum() as f64 / self.seconds.min(self.spec.time.as_secs_f64());
         let asked = self.spec.rate.filter(|asked| reached < asked / 2.0)?;
         Some(format!(
-            "rate: {reached:.0} of {asked} operations a second; all workers were waiting for answers, so more \
+            "rate: {reached:.0} of {asked} operations a second; all clients were waiting for answers, so more \
              --concurrency may help, unless they wait for a lock"
         ))
     }

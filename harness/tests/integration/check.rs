@@ -225,7 +225,7 @@ fn a_contradiction_is_drawn_on_demand() {
     for (name, part) in [
         ("skew.csv.G2-item.svg", "<svg"),
         ("skew.csv.G2-item.dot", "T2 -> T1 [label=\"rw\""),
-        ("stale.csv.svg", "process 1</text>"),
+        ("stale.csv.svg", "client 1</text>"),
         ("stale.csv.rate.svg", "<svg"),
         ("stale.csv.latency.svg", "<svg"),
         ("stale.csv.dot", "0 -> 1 [label=\"real time\"]"),

@@ -72,7 +72,7 @@ fn durability(shape: Shape, max_loss: Option<MaxLoss>, unread_nodes: usize, phas
 
         let mut diagnosis = durability.diagnose(history);
         if unread_nodes > 0 {
-            diagnosis.notes.push(format!("nodes that have no worker, and were not read: {unread_nodes}"));
+            diagnosis.notes.push(format!("nodes that have no client, and were not read: {unread_nodes}"));
         }
         Some(match diagnosis.verdict {
             Verdict::Invalid { witness } if was_hurried => Diagnosis::unknown(format!(

@@ -44,7 +44,7 @@ pub(super) fn well_formed() -> Check {
         let (operation, reply) = malformed.min_by_key(|(_, reply)| reply.quotation.is_none())?;
 
         let reason = format!(
-            "{} answered the `{}` of process {} ({}) with {}",
+            "{} answered the `{}` of client {} ({}) with {}",
             operation.node().unwrap_or("a node"),
             operation.f(),
             operation.process(),
@@ -70,7 +70,7 @@ pub(super) fn echoes() -> Check {
                 _ => return None,
             };
 
-            let reason = format!("process {} sent {sent} ({}), and {answer}", echo.process(), echo.events());
+            let reason = format!("client {} sent {sent} ({}), and {answer}", echo.process(), echo.events());
             Some(Diagnosis::invalid(Some(anomaly), Witness::of(None, reason, [*echo])))
         });
         violation.unwrap_or_else(Diagnosis::valid)

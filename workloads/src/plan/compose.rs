@@ -116,19 +116,19 @@ impl Generator<Invocation> for Phases {
 }
 
 /// A copy for each worker, which sees the events of that worker and of the nemesis.
-pub(super) struct EachWorker {
+pub(super) struct EachClient {
     template: Gen,
     scope: Scope,
     copies: BTreeMap<Worker, Boxed<Invocation>>,
 }
 
-impl EachWorker {
-    pub(super) fn new(template: Gen, scope: &mut Scope) -> EachWorker {
-        EachWorker { template, scope: scope.fork(1), copies: BTreeMap::new() }
+impl EachClient {
+    pub(super) fn new(template: Gen, scope: &mut Scope) -> EachClient {
+        EachClient { template, scope: scope.fork(1), copies: BTreeMap::new() }
     }
 }
 
-impl Generator<Invocation> for EachWorker {
+impl Generator<Invocation> for EachClient {
     fn next(&mut self, now: Duration, worker: Worker) -> Next<Invocation> {
         self.copies.entry(worker).or_insert_with(|| self.template.start(&mut self.scope)).next(now, worker)
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::compose::{EachWorker, Mix, Phases, Sleep};
+use super::compose::{EachClient, Mix, Phases, Sleep};
 use super::each_key::{EachKey, UsedKeys};
 use super::retry::UntilOk;
 use crate::generator::{Boxed, Build, Draw, Generator, Sequence};
@@ -175,10 +175,16 @@ impl Gen {
         Gen::new(move |scope| UntilOk::new(self.start(scope)).patient(RETRY_PAUSE).boxed())
     }
 
-    /// Gives each worker a copy of its own.
+    /// Gives each client a copy of its own.
+    #[must_use]
+    pub fn each_client(self) -> Gen {
+        Gen::new(move |scope| EachClient::new(self.clone(), scope).boxed())
+    }
+
+    #[doc(hidden)]
     #[must_use]
     pub fn each_worker(self) -> Gen {
-        Gen::new(move |scope| EachWorker::new(self.clone(), scope).boxed())
+        self.each_client()
     }
 
     /// Runs a copy on each of the keys `0`, `1`, …, on `open` of them at a time, among which the workers are divided.

@@ -97,7 +97,7 @@ impl Plan {
         let has_last_phase = self.last.is_some();
         let patience = Patience::new(setup.options.recovery());
         let mut liveness = match self.last {
-            Some(last) => last.until_ok().each_worker().start(&mut scope),
+            Some(last) => last.until_ok().each_client().start(&mut scope),
             None => UntilServed::new(main.clone(), patience.clone()).patient(RETRY_PAUSE).boxed(),
         };
 

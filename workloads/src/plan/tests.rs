@@ -59,7 +59,7 @@ fn a_mix_goes_on_until_all_parts_have_ended() {
 #[test]
 fn a_phase_begins_when_all_operations_before_it_have_ended() {
     let pause = Duration::from_secs(2);
-    let history = run(&Gen::phases([repeat("a").limit(9), Gen::sleep(pause), repeat("b").limit(1).each_worker()]));
+    let history = run(&Gen::phases([repeat("a").limit(9), Gen::sleep(pause), repeat("b").limit(1).each_client()]));
 
     let last_end = successes(&history, "a").last().expect("there are nine").time;
     let first_call = history.events.iter().find(|event| event.f == "b").expect("each worker has one").time;
@@ -95,7 +95,7 @@ fn final_reads_are_repeated_until_each_worker_has_read_each_key() {
     run_in(&mut scope, &repeat("write").limit(2).each_key(1).limit(6), || true);
 
     let mut calls = 0;
-    let last = Gen::once(Invocation::new("read")).each_used_key().until_ok().each_worker();
+    let last = Gen::once(Invocation::new("read")).each_used_key().until_ok().each_client();
     let history = run_in(&mut scope, &last, || {
         calls += 1;
         calls % 3 == 0
@@ -108,7 +108,7 @@ fn final_reads_are_repeated_until_each_worker_has_read_each_key() {
 #[test]
 fn a_seed_fixes_the_operations_and_unique_values_differ_among_copies() {
     let write = Gen::draw(|dice| Invocation::new("write").with(dice.unique()).on(dice.below(100).to_string()));
-    let work = write.limit(20).each_worker();
+    let work = write.limit(20).each_client();
     let [first, again, other] = [1, 1, 2].map(|seed| run_in(&mut scope(seed), &work, || true));
     assert!(first == again && first != other);
 

@@ -64,7 +64,8 @@ pub(super) enum GenDescription {
     Stagger(u32, Box<GenDescription>),
     EachKey(usize, Box<GenDescription>),
     EachUsedKey(Box<GenDescription>),
-    EachWorker(Box<GenDescription>),
+    #[serde(alias = "each-worker")]
+    EachClient(Box<GenDescription>),
     UntilOk(Box<GenDescription>),
 }
 
@@ -105,7 +106,7 @@ impl GenDescription {
             GenDescription::Stagger(mean, inner) => inner.build(session).stagger(time(mean.max(1))),
             GenDescription::EachKey(open, inner) => inner.build(session).each_key(open),
             GenDescription::EachUsedKey(inner) => inner.build(session).each_used_key(),
-            GenDescription::EachWorker(inner) => inner.build(session).each_worker(),
+            GenDescription::EachClient(inner) => inner.build(session).each_client(),
             GenDescription::UntilOk(inner) => inner.build(session).until_ok(),
         }
     }

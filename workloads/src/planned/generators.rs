@@ -108,7 +108,7 @@ impl Scripted {
             outcome: Value::Null,
             has_ended: false,
         };
-        Gen::custom(start).each_worker()
+        Gen::custom(start).each_client()
     }
 }
 

@@ -319,7 +319,7 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
     let served = format!(
         "The system runs: {} operations have succeeded on {}.",
         results.total().ok,
-        results.spec.nodes_and_workers()
+        results.spec.nodes_and_clients()
     );
     let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {

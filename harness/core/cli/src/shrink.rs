@@ -45,7 +45,7 @@ const AFTER_HELP: &str = "\
 Example:
   grudge shrink store/sim-raft-register/latest --budget 5m
 
-Shrinking removes faults, nodes, workers, keys and time while the test still has the findings of the run: in \
+Shrinking removes faults, nodes, clients, keys and time while the test still has the findings of the run: in \
 simulation for the run's seed or one of --tries others, on real processes its main findings at least once in --tries runs. The test that \
 is written has itself failed, and says how often. Ctrl-C ends the search and writes the smallest test that was found.
 
@@ -205,7 +205,7 @@ fn size(spec: &TestSpec) -> String {
 }
 
 fn size_with(faults: usize, spec: &TestSpec) -> String {
-    format!("{}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_workers(), spec.time)
+    format!("{}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_clients(), spec.time)
 }
 
 /// Says what shrinking has gained.

@@ -21,8 +21,8 @@ static TRANSACTION: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(T\d+) is \[.
 static READ: LazyLock<Regex> = LazyLock::new(|| pattern(r"\b(T\d+ read) (\S+) = "));
 /// The size of a set, as its check counts it.
 static KNOWN: LazyLock<Regex> = LazyLock::new(|| pattern(r"\bof (\d+) known\)"));
-/// A list of workers, whose numbers are not those of the clients in the steps.
-static WORKERS: LazyLock<Regex> = LazyLock::new(|| pattern(r"worker \d+ at \w+(, worker \d+ at \w+)*"));
+/// A list of clients by their first numbers, which the steps may not have.
+static CLIENTS: LazyLock<Regex> = LazyLock::new(|| pattern(r"client \d+ at \w+(, client \d+ at \w+)*"));
 
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("the pattern is valid")
@@ -38,8 +38,10 @@ pub(super) fn of(run: &FailedRun<'_>, story: &Story) -> String {
     let reason = KNOWN.replace_all(&reason, "of $1 elements that were acknowledged or read)").into_owned();
     let reason = match run.check {
         CheckId::Liveness => {
-            let reason = reason.replace("these workers had", "these had").replace("\n  ", ". ");
-            WORKERS.replace_all(&reason, clients).into_owned()
+            // Stored results may call the clients workers.
+            let reason = reason.replace("these workers", "these clients").replace(" worker ", " client ");
+            let reason = reason.replace("these clients had", "these had").replace("\n  ", ". ");
+            CLIENTS.replace_all(&reason, clients).into_owned()
         }
         // Its second line is advice for the user of Grudge.
         CheckId::Logs => reason.lines().next().unwrap_or_default().to_owned(),
@@ -57,8 +59,8 @@ pub(super) fn of_crash(run: &FailedRun<'_>, crash: CrashReason<'_>) -> String {
     format!("{} ended by itself ({}).{}", prose(crash.node), prose(crash.status), words.unwrap_or_default())
 }
 
-/// Names a list of workers by their nodes.
-fn clients(workers: &Captures<'_>) -> String {
-    let nodes = workers[0].split(", ").filter_map(|worker| worker.rsplit(' ').next()).collect();
+/// Names a list of clients by their nodes.
+fn clients(list: &Captures<'_>) -> String {
+    let nodes = list[0].split(", ").filter_map(|client| client.rsplit(' ').next()).collect();
     format!("clients of {}", listed(&distinct(nodes)))
 }

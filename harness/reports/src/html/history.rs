@@ -71,12 +71,12 @@ pub(super) fn section(run: &RunView<'_>) -> Markup {
                     }
                 }
                 canvas.axis aria-hidden="true" {}
-                div.rows tabindex="0" role="img" aria-label="The operations of each worker" { canvas {} }
+                div.rows tabindex="0" role="img" aria-label="The operations of each client" { canvas {} }
                 input type="range" name="position" min="0" max="100000" aria-label="Position in the history";
                 p.shown role="status" {}
                 p.pointed { code {} }
                 p.quiet {
-                    "A row is a worker. Green succeeded, amber failed, grey is unknown, and red is the wrong answer. The "
+                    "A row is a client. Green succeeded, amber failed, grey is unknown, and red is the wrong answer. The "
                     "operations of the counterexample have a thick frame. Drag or use the arrow keys to move. Zoom with + and −, a double click, or the wheel "
                     "and Ctrl. Point at a bar or a fault for its details."
                 }

@@ -60,7 +60,7 @@ fn of_clients(LostWrite { call, acknowledgement, read, .. }: &LostWrite<'_>) -> 
     let key = call.key.as_deref().map(|key| plain(&shortened(key, MAX_CHARS)));
 
     let sent = html! {
-        "Process " (call.process) " sends " code { (operation) } @if let Some(key) = key { " for key " code { (key) } } "."
+        "Client " (call.process) " sends " code { (operation) } @if let Some(key) = key { " for key " code { (key) } } "."
     };
     let acknowledged = html! { strong { "The write is acknowledged." } };
     let missed = html! { strong.wrong { "A " code { (plain(&read.f)) } " lacks it." } };

@@ -87,7 +87,7 @@ fn header(RunView { results, .. }: &RunView<'_>) -> Markup {
         p.quiet {
             (results.started.strftime("%Y-%m-%d %H:%M:%S UTC")) " · " (format!("{:.1} s", results.seconds))
             @if results.environment.simulated { " in simulation" }
-            " · " (counted(spec.nodes, "node")) " · " (counted(spec.concurrency, "worker"))
+            " · " (counted(spec.nodes, "node")) " · " (counted(spec.concurrency, "client"))
             " · " (results.total()) " · seed " (spec.seed)
             @for bug in &spec.bugs { " · planted bug " strong { (value_name(bug)) } }
             @if spec.misuse { " · " strong { "planted misuse" } }

@@ -101,7 +101,7 @@ function describe(it) {
   const when = it.isOpen
     ? `from ${seconds(it.start, 6)} (event ${it.call}), without an end`
     : `from ${seconds(it.start, 6)} to ${seconds(it.end, 6)} (events ${it.call} and ${it.ret})`;
-  return [it.label, OUTCOMES[it.outcome], `process ${it.process}`, ...place, when].join(", ");
+  return [it.label, OUTCOMES[it.outcome], `client ${it.process}`, ...place, when].join(", ");
 }
 
 // Writes as much of a text as fits between two points.

@@ -43,7 +43,7 @@ fn caption(call: &WitnessCall<'_>, cycle: Option<&Cycle>) -> Markup {
 
     html! {
         @if let [(at, _)] = own[..] { b { "T" (at + 1) } ", " }
-        "process " (call.first.process)
+        "client " (call.first.process)
         @if let Some(node) = &end.node { " at " (node) }
         (format!(", {:.4} s to {:.4} s", seconds(call.first.time), seconds(end.time)))
     }

@@ -111,7 +111,7 @@ fn mark_of_event(event: &Event) -> Mark {
     let node = node.as_ref().map(|node| format!(" at {node}")).unwrap_or_default();
     let error = error.as_ref().map(|error| format!(" ({})", shortened(error, MAX_VALUE_CHARS))).unwrap_or_default();
 
-    let text = format!("event {index}: process {process} {kind} {f} {value}{key}{node}{error}");
+    let text = format!("event {index}: client {process} {kind} {f} {value}{key}{node}{error}");
     Mark { second: seconds(event.time), kind: MarkKind::Operation, text }
 }
 

@@ -92,7 +92,7 @@ fn heading(results: &Results) -> String {
     format!(
         "{}  {}, {:.1} s, seed {}{bugs}{}\n{}",
         results.test.bold(),
-        spec.nodes_and_workers(),
+        spec.nodes_and_clients(),
         results.seconds,
         spec.seed,
         escaped(&parameters.replace('\n', " ")),

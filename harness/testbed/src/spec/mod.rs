@@ -74,9 +74,9 @@ impl TestSpec {
         format!("{}-{}", self.system, self.workload)
     }
 
-    /// Describes the test's size: `3 nodes, 1 worker`.
-    pub fn nodes_and_workers(&self) -> String {
-        format!("{}, {}", counted(self.nodes, "node"), counted(self.concurrency, "worker"))
+    /// Describes the test's size: `3 nodes, 1 client`.
+    pub fn nodes_and_clients(&self) -> String {
+        format!("{}, {}", counted(self.nodes, "node"), counted(self.concurrency, "client"))
     }
 
     /// Returns the options of its workload.

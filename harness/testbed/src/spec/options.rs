@@ -85,7 +85,7 @@ pub struct TestSpec {
     /// The least size of a stored value in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_size: Option<usize>,
-    /// Set if operations that only read go to the worker's own node, even if that is a standby.
+    /// Set if operations that only read go to the client's own node, even if that is a standby.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub local_reads: bool,
     /// Set if a client takes its session to another node when its connection is lost.
@@ -139,7 +139,7 @@ pub struct TestSpec {
     /// Number of nodes. A file may omit it, see [`TestSpec::parse`].
     #[serde(default)]
     pub nodes: usize,
-    /// Number of workers (concurrent clients); worker i uses node i modulo the number of nodes. A file may omit it, too.
+    /// Number of concurrent clients; client i uses node i modulo the number of nodes. A file may omit it, too.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "super::workers::WrittenWorkers"))]
     pub concurrency: usize,
@@ -149,7 +149,7 @@ pub struct TestSpec {
     /// Number of keys (registers, locks) in use at a time; the workload decides if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
-    /// Operations per second over all workers; unlimited if absent.
+    /// Operations per second over all clients; unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<f64>,
     /// The seed of all random choices, 0 to 2⁶³ − 1 (default: random).
@@ -222,7 +222,7 @@ pub struct Overrides {
     #[arg(skip)]
     #[serde(skip)]
     pub concurrency: Option<usize>,
-    /// Number of workers (concurrent clients), at most 10000, spread evenly over the nodes; 3n means 3 for each node
+    /// Number of concurrent clients, at most 10000, spread evenly over the nodes; 3n means 3 for each node
     /// [default: 2n, at least 6]
     #[arg(id = "concurrency", long = "concurrency", value_name = "C", help_heading = heading::LOAD, display_order = 7)]
     #[serde(rename = "concurrency")]
@@ -231,7 +231,7 @@ pub struct Overrides {
     /// Number of keys (registers, locks, …) in use at a time, at most 100000 [default: depends on the workload]
     #[arg(long, value_name = "K", help_heading = heading::LOAD, display_order = 8)]
     pub keys: Option<usize>,
-    /// Operations per second over all workers, at most 1000000, or `max` for no limit [default: 200; in simulation 20,
+    /// Operations per second over all clients, at most 1000000, or `max` for no limit [default: 200; in simulation 20,
     /// for state machines 100]
     #[arg(long, value_name = "R", allow_negative_numbers = true, help_heading = heading::LOAD, display_order = 6)]
     pub rate: Option<Rate>,
@@ -289,7 +289,7 @@ pub struct Overrides {
     #[arg(long, value_name = "BYTES", help_heading = heading::LOAD, display_order = 12)]
     pub value_size: Option<usize>,
 
-    /// Send operations that only read to the worker's own node, even if that is a standby or a replica
+    /// Send operations that only read to the client's own node, even if that is a standby or a replica
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     #[arg(hide_possible_values = true, help_heading = heading::LOAD, display_order = 12)]
     pub local_reads: Option<bool>,
@@ -543,7 +543,7 @@ impl TestSpec {
 
         let workers = self.concurrency;
         if !(1..=MAX_WORKERS).contains(&workers) {
-            return invalid(format!("the number of workers (concurrency) must be 1 to {MAX_WORKERS}, not {workers}"));
+            return invalid(format!("the number of clients (concurrency) must be 1 to {MAX_WORKERS}, not {workers}"));
         }
 
         if let Some(keys) = self.keys.filter(|keys| !(1..=MAX_KEYS).contains(keys)) {

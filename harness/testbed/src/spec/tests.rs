@@ -254,7 +254,7 @@ fn numbers_out_of_range_are_named() {
     type Spoil = fn(&mut TestSpec);
     let table: [(&str, Spoil); 6] = [
         ("nodes", |spec| spec.nodes = 0),
-        ("workers", |spec| spec.concurrency = 0),
+        ("clients", |spec| spec.concurrency = 0),
         ("keys", |spec| spec.keys = Some(0)),
         ("seed", |spec| spec.seed = u64::MAX),
         ("rate", |spec| spec.rate = Some(-1.0)),

@@ -14,10 +14,10 @@ pub enum Workers {
     PerNode(usize),
 }
 
-/// A number such as 10, or a text such as "2n" for two workers per node.
+/// A number such as 10, or a text such as "2n" for two clients per node.
 #[derive(Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(untagged, expecting = "`concurrency` is a number of workers such as 10, or \"2n\" for two per node")]
+#[serde(untagged, expecting = "`concurrency` is a number of clients such as 10, or \"2n\" for two per node")]
 pub(super) enum WrittenWorkers {
     Number(usize),
     Text(String),

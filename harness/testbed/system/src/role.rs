@@ -42,7 +42,7 @@ pub struct NodeRole {
     pub init: Option<Vec<String>>,
     /// Replaces the system's `client-port`. With 0, a node has none, and may exit with code 0.
     pub client_port: Option<u16>,
-    /// `false` for nodes that no worker calls, such as an arbiter.
+    /// `false` for nodes that no client calls, such as an arbiter.
     ///
     /// Outside a `group`, such nodes are ready when their `client-port` is open.
     pub clients: Option<bool>,

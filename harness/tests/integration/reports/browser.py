@@ -95,7 +95,7 @@ def long(page, address):
     expect(shown).to_contain_text("to 0.9999")
     box = rows.bounding_box()
     rows.hover(position={"x": box["width"] * 0.75, "y": box["height"] / 2})
-    expect(page.locator("#history .pointed")).to_contain_text("read: error-100999, fail, process 0, key 1, at n1")
+    expect(page.locator("#history .pointed")).to_contain_text("read: error-100999, fail, client 0, key 1, at n1")
 
 
 def site(page, home):

@@ -29,10 +29,10 @@ pub fn tests() -> Vec<Test> {
             )
         }),
         Test::new("rules::the_numbers_of_a_simulation_are_compared_and_rewritten", || {
-            let page = |workers: u32| {
+            let page = |clients: u32| {
                 let command = "grudge sim raft --nodes 3 --time 1s --faults none --seed 1";
                 format!(
-                    "```sh\n{command}\n```\n```text output\nraft-register  3 nodes, {workers} workers, …\n```\nEnd.\n"
+                    "```sh\n{command}\n```\n```text output\nraft-register  3 nodes, {clients} clients, …\n```\nEnd.\n"
                 )
             };
             fails(&page(7), "GRUDGE_REWRITE_DOCS")?;

@@ -238,7 +238,7 @@ fn lost_end(history: &PairedHistory<'_>) -> Option<Witness> {
         }
 
         let reason = format!(
-            "{} was sent to {key} at offset {offset} ({}), but in the end no node has it, although process {} polled \
+            "{} was sent to {key} at offset {offset} ({}), but in the end no node has it, although client {} polled \
              until nothing came ({})",
             send.invoke.value[0][2],
             send.events(),

@@ -68,7 +68,7 @@ fn mentions(sentence: &str) -> Vec<Mention<'_>> {
                     Some(number(at + 3).map_or(Mention::Event(first), |it| Mention::Operation(first, it)))
                 }
                 ("event", Some(index)) => Some(Mention::Event(index)),
-                ("process", Some(process)) => Some(Mention::Process(process)),
+                ("client", Some(process)) => Some(Mention::Process(process)),
                 (word, Some(_)) if is_before_value(word) => Some(Mention::Value(words[at + 1])),
                 (word, _) if word.strip_prefix('n').is_some_and(|it| it.parse::<u8>().is_ok()) => {
                     Some(Mention::Node(word))
@@ -145,13 +145,13 @@ fn a_sentence_about_other_rows_is_noticed() {
     let mismatches =
         |reason: &str| of_sentence(&Witness { key: None, reason: reason.to_owned(), events: events.clone() }).len();
 
-    assert_eq!(mismatches("process 0 read 7 at n1 (events 4 and 5)"), 0);
+    assert_eq!(mismatches("client 0 read 7 at n1 (events 4 and 5)"), 0);
     for wrong in [
-        "process 1 read 7 at n1 (events 4 and 5)",
-        "process 0 read 8 at n1 (events 4 and 5)",
-        "process 0 read 7 at n2 (events 4 and 5)",
-        "process 0 read 7 at n1 (events 4 and 6)",
-        "process 0 read 7 at n1 (event 3)",
+        "client 1 read 7 at n1 (events 4 and 5)",
+        "client 0 read 8 at n1 (events 4 and 5)",
+        "client 0 read 7 at n2 (events 4 and 5)",
+        "client 0 read 7 at n1 (events 4 and 6)",
+        "client 0 read 7 at n1 (event 3)",
     ] {
         assert_eq!(mismatches(wrong), 1, "{wrong}");
     }

@@ -81,7 +81,7 @@ fn report<'h>(
     causes: &[Operation<'h>],
 ) -> Stop {
     let reason = format!(
-        "process {} sent {sent} ({}) and got {got}, but the model expected {expected}",
+        "client {} sent {sent} ({}) and got {got}, but the model expected {expected}",
         operation.process(),
         operation.events()
     );

@@ -27,10 +27,10 @@ pub(super) fn of(history: &History, lanes: &[LaneEvent]) -> Vec<Sign> {
 fn describe_call(Event { index, process, kind, f, node, .. }: &Event) -> String {
     let node = node.as_deref().unwrap_or("the cluster");
     let deed = match kind {
-        Kind::Invoke => format!("process {process} sent `{f}` to {node}"),
-        Kind::Ok => format!("{node} acknowledged `{f}` to process {process}"),
-        Kind::Fail => format!("`{f}` of process {process} failed"),
-        Kind::Info => format!("process {process} gave up its `{f}`"),
+        Kind::Invoke => format!("client {process} sent `{f}` to {node}"),
+        Kind::Ok => format!("{node} acknowledged `{f}` to client {process}"),
+        Kind::Fail => format!("`{f}` of client {process} failed"),
+        Kind::Info => format!("client {process} gave up its `{f}`"),
     };
     format!("{deed} (event {index})")
 }

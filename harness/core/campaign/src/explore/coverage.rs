@@ -220,7 +220,7 @@ impl Outlook {
     pub(super) fn gaps(&self) -> Vec<(&'static str, &[String])> {
         let gaps = [
             ("workloads never checked", &self.workloads_not_checked),
-            ("requests that no worker has sent with success", &self.requests_not_sent),
+            ("requests that no client has sent with success", &self.requests_not_sent),
             ("faults never injected", &self.faults_not_injected),
             ("failpoints never reached", &self.failpoints_not_reached),
             ("cues at which no fault was injected", &self.cues_not_hit),

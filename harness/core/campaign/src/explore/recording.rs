@@ -112,7 +112,7 @@ impl Essence {
             "a run of {source} has taken {:.1} s: `{}` on {} for {:.0} s, faults [{faults}], findings [{findings}]",
             self.took.as_secs_f64(),
             self.spec.workload,
-            self.spec.nodes_and_workers(),
+            self.spec.nodes_and_clients(),
             self.length.as_secs_f64(),
         )
     }

@@ -719,7 +719,7 @@ impl SearchSpace {
 
         self.admits_many_workers = false;
         let why = "no fault could be injected with them; the nodes may admit only a few connections";
-        self.leave_out(vec![format!("{WORKERS_WITH_SPARE_ONES} workers")], why);
+        self.leave_out(vec![format!("{WORKERS_WITH_SPARE_ONES} clients")], why);
     }
 
     fn draw_rate(&self, workload: &str, scale: TimeScale, rng: &mut ChaCha8Rng) -> f64 {

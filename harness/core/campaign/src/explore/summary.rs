@@ -261,7 +261,7 @@ pub(super) fn outline(spec: &TestSpec, reliability: Reliability, tries: Tries, r
         _ => format!("has failed in {tries} runs"),
     };
 
-    let mut lines = vec![format!("{}, {}, {:#}; {reliability}", spec.workload, spec.nodes_and_workers(), spec.time)];
+    let mut lines = vec![format!("{}, {}, {:#}; {reliability}", spec.workload, spec.nodes_and_clients(), spec.time)];
     lines.extend(spec.parameters.iter().map(|(name, value)| format!("with {name}={value}")));
     lines.extend(spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
 

@@ -235,7 +235,7 @@ impl Try {
             "a try has {} after {:.2} s: {} for {:#}, seed {}, steps {}",
             if has_failed { "failed" } else { "not failed" },
             trial.took.as_secs_f64(),
-            trial.spec.nodes_and_workers(),
+            trial.spec.nodes_and_clients(),
             trial.spec.time,
             trial.spec.seed,
             trial.spec.script.len(),

@@ -81,7 +81,7 @@ fn header(spec: &TestSpec, judgements: &[CheckRecord], command: &str, reliabilit
         comment(&mut text, &reliability.to_string());
     }
 
-    let _ = writeln!(text, "# {}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_workers(), spec.time);
+    let _ = writeln!(text, "# {}, {}, {:#}", counted(faults, "fault"), spec.nodes_and_clients(), spec.time);
 
     for (index, step) in spec.script.iter().enumerate() {
         comment(&mut text, &format!("{}. {step}", index + 1));

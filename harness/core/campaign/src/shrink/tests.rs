@@ -404,7 +404,7 @@ fn without_time_only_a_search_gets_a_test_which_is_the_original() {
     assert_eq!(shrunk(STALE_READ, 1, Origin::Test { tries: 2 }, Duration::ZERO), None);
 
     let original = shrunk(STALE_READ, 1, Origin::Search, Duration::ZERO).expect("it fails with its seed");
-    assert!(original.contains("# failed in 1 of 1 runs") && original.contains("12 workers"), "{original}");
+    assert!(original.contains("# failed in 1 of 1 runs") && original.contains("12 clients"), "{original}");
 }
 
 #[test]

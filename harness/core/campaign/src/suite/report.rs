@@ -225,7 +225,7 @@ pub(super) mod tests {
             anomaly: None,
             reason: because(reason),
         };
-        let witness = "linearizable mutex: process 3 acquired at n1 | (events 315 and 318)\n  although <it> is held";
+        let witness = "linearizable mutex: client 3 acquired at n1 | (events 315 and 318)\n  although <it> is held";
         SuiteReport {
             atlas: None,
             checksum: None,

@@ -348,7 +348,7 @@ fn summary(spec: &TestSpec, results: &SeriesResults, wall: Duration) -> String {
         let _ = writeln!(text, "{} × {triage}, first with seed {}", seeds.len(), seeds[0].seed);
     }
 
-    let test = format!("{}  {}", spec.name(), spec.nodes_and_workers());
+    let test = format!("{}  {}", spec.name(), spec.nodes_and_clients());
     let operations: u64 = results.runs.iter().map(|run| run.operations).sum();
     let _ = writeln!(text, "{test}, {} seeds: {}; {operations} operations", results.runs.len(), results.verdicts());
 

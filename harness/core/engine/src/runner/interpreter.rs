@@ -273,7 +273,7 @@ impl Interpreter {
         for task in tasks {
             match task.await {
                 Err(error) if error.is_panic() => {
-                    return Err(anyhow!("a worker panicked; this is a bug in its client: {error}"));
+                    return Err(anyhow!("a client panicked; this is a bug in its code: {error}"));
                 }
                 Ok(()) | Err(_) => {}
             }
@@ -302,7 +302,7 @@ impl Interpreter {
     fn complete(&mut self, ended: &mut Vec<Completion>, generator: &mut dyn Generator<Invocation>) -> Result<()> {
         // `recv_many` returns nothing only if all senders are gone.
         if ended.is_empty() {
-            return Err(anyhow!("the clients of all workers have panicked, so the run has no verdict"));
+            return Err(anyhow!("all clients have panicked, so the run has no verdict"));
         }
 
         for mut completion in ended.drain(..) {
@@ -317,7 +317,7 @@ impl Interpreter {
     fn check_workers(&self) -> Result<()> {
         match self.workers.iter().position(|worker| worker.calls.is_some() && worker.task.is_finished()) {
             None => Ok(()),
-            Some(i) => Err(anyhow!("worker {i} panicked; this is a bug in its client, see grudge.log")),
+            Some(i) => Err(anyhow!("client {i} panicked; this is a bug in its code, see grudge.log")),
         }
     }
 

@@ -179,7 +179,7 @@ async fn an_unreachable_node_fails_liveness() {
     match verdict(&ran, "liveness") {
         Verdict::Invalid { witness } => {
             assert!(
-                witness.reason.contains("worker 1 at n2, worker 3 at n2 (last errors: read refused"),
+                witness.reason.contains("client 1 at n2, client 3 at n2 (last errors: read refused"),
                 "{}",
                 witness.reason
             );

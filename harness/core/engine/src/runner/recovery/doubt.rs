@@ -31,7 +31,7 @@ pub(crate) fn find(events: &[Event], recovery: &Recovery, run: Circumstances<'_>
 
     let unfinished = |sign: &str, load: &str| {
         format!(
-            "{sign}, but {} of {} workers had not finished their last operations after {} s: raise --recovery, or lower {load}",
+            "{sign}, but {} of {} clients had not finished their last operations after {} s: raise --recovery, or lower {load}",
             unrecovered.len(),
             run.workers,
             limit(run.recovery).as_secs_f64()
@@ -89,7 +89,7 @@ pub(crate) fn find(events: &[Event], recovery: &Recovery, run: Circumstances<'_>
     }
 
     let handicap = run.handicaps.refusal.as_ref().or(run.handicaps.slowdown.as_ref())?;
-    Some(of_handicap(handicap, &format!("these workers have not recovered: {workers}")))
+    Some(of_handicap(handicap, &format!("these clients have not recovered: {workers}")))
 }
 
 /// Returns the doubt about a sign that a node has given up, in a world that has treated it worse than Linux would have.

@@ -53,7 +53,7 @@ pub(super) fn first(history: &History) -> Option<String> {
 
 fn name(event: &Event) -> String {
     match event.process {
-        Process::Client(number) => format!("process {number}"),
+        Process::Client(number) => format!("client {number}"),
         Process::Nemesis => "the nemesis".to_owned(),
     }
 }
@@ -79,10 +79,10 @@ mod tests {
             |rows: &[(u64, &str, Kind)]| History { events: (0..).zip(rows.iter().copied()).map(event).collect() };
         assert_eq!(first(&history(&rows[..2])), None);
 
-        let description = first(&history(&rows)).expect("process 1 holds it");
+        let description = first(&history(&rows)).expect("client 1 holds it");
         assert_eq!(
             description,
-            "lock 0 is held since process 1 acquired it at event 2; its release got no answer (event 3)"
+            "lock 0 is held since client 1 acquired it at event 2; its release got no answer (event 3)"
         );
     }
 }

@@ -40,7 +40,7 @@ fn failure(history: &History, recovery: &Recovery, run: Circumstances<'_>, has_f
     let cause = holder.or_else(|| Some(refusal.as_ref()?.sentence(history, said.as_deref())));
     let end = if has_faults { "the last fault was healed" } else { "the end of the main phase, without any fault" };
     let reason = format!(
-        "{}{} s after {end}, these workers had not completed their operations: {}{}",
+        "{}{} s after {end}, these clients had not completed their operations: {}{}",
         cause.map(|cause| format!("{cause}\n  ")).unwrap_or_default(),
         run.recovery.as_secs_f64(),
         describe_workers(unrecovered),
@@ -71,7 +71,7 @@ pub(crate) fn describe_workers(unrecovered: &[UnrecoveredWorker]) -> String {
         let mut errors: Vec<String> = worker.errors.iter().map(ToString::to_string).collect();
         errors.dedup();
         let errors = if errors.is_empty() { "none".to_owned() } else { errors.join(", ") };
-        let name = format!("worker {} at {}", worker.worker.0, worker.node);
+        let name = format!("client {} at {}", worker.worker.0, worker.node);
 
         match groups.iter_mut().find(|(others, _)| *others == errors) {
             Some((_, workers)) => workers.push(name),

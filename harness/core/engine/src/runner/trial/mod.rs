@@ -107,5 +107,5 @@ fn unfinished(recovery: &Recovery) -> Option<CheckOutcome> {
 
     let workers = describe_workers(&recovery.unrecovered);
     let wait = describe_wait(recovery.ending);
-    Some(CheckOutcome::Inconclusive(format!("these workers did not complete their final operations: {workers}{wait}")))
+    Some(CheckOutcome::Inconclusive(format!("these clients did not complete their final operations: {workers}{wait}")))
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClientCandidates, ClusterView, Resolved, Selector, without_one, word};
 
-/// The clients that a fault hits, by their workers. All but numbered ones are picked among clients that run without a
+/// The clients that a fault hits. All but numbered ones are picked among clients that run without a
 /// fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -21,7 +21,7 @@ pub enum ClientTargets {
     /// The client that most recently acquired a lock and has not used it. If there is none for 500 ms, the most recent
     /// that has not started to release it; this one is waited for up to 2 s.
     Holder,
-    /// Exactly these workers, numbered from 0.
+    /// Exactly these clients, numbered from 0.
     Numbers(Vec<usize>),
 }
 

@@ -42,9 +42,9 @@ pub struct DrillFile {
     rate: Option<f64>,
     /// The bytes of each value, if the workload can choose them.
     value_size: Option<usize>,
-    /// Set if some workers should stay free while the others wait for a node that is cut off.
-    #[serde(default)]
-    spare_workers: bool,
+    /// Set if some clients should stay free while the others wait for a node that is cut off.
+    #[serde(default, alias = "spare-workers")]
+    spare_clients: bool,
     /// The shortest time after which clients give a call up.
     timeout: Option<String>,
     /// The steps. The `fault` of one may be a list, of which each round takes the next that the search has.
@@ -162,7 +162,7 @@ impl DrillFile {
         if let Some(bytes) = self.value_size {
             spec = space.with_values_of(bytes, spec);
         }
-        if self.spare_workers && space.can_use_spare_workers(&spec) {
+        if self.spare_clients && space.can_use_spare_workers(&spec) {
             spec = space.with_spare_workers(spec, known.scale());
         }
 
