@@ -61,7 +61,7 @@ pub(super) fn whole(text: &str, separator: Option<u8>) -> Result<i128, &'static 
 }
 
 /// Returns the digits before and after the decimal point, without separators of thousands.
-fn split(mantissa: &str, separator: Option<u8>) -> Result<(String, String), &'static str> {
+pub(super) fn split(mantissa: &str, separator: Option<u8>) -> Result<(String, String), &'static str> {
     let is_mark = |letter: char| matches!(letter, ',' | '.' | '\'' | '’' | '_') || letter.is_whitespace();
     let groups: Vec<&str> = mantissa.split(is_mark).collect();
     if !groups.iter().all(|group| group.bytes().all(|byte| byte.is_ascii_digit())) {

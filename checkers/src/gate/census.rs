@@ -269,7 +269,7 @@ fn listed(counts: &[&NameCount]) -> String {
     parts.join(" and ")
 }
 
-/// Returns true if a counterexample has a read of a value, and no attempt to write that.
+/// Returns true if a counterexample has a read of a value, and no attempt to write that in time for it.
 fn reads_unwritten_value(witness: &Witness, profile: &Profile) -> bool {
     // One that compares versions, or the last reads of nodes, leaves out the writes.
     let compares_versions = witness.events.iter().filter(|event| event.version.is_some()).count() > 1;
@@ -278,6 +278,9 @@ fn reads_unwritten_value(witness: &Witness, profile: &Profile) -> bool {
     }
 
     let (reads, updates): (Vec<_>, Vec<_>) = witness.events.iter().partition(|event| event.f == "read");
-    let is_written = |read: &Event| updates.iter().any(|it| it.value == read.value || it.value[1] == read.value);
+    let is_written = |read: &Event| {
+        let mut in_time = updates.iter().filter(|update| update.index < read.index || !profile.uses_real_time());
+        in_time.any(|update| update.value == read.value || update.value[1] == read.value)
+    };
     reads.iter().any(|read| read.kind == Kind::Ok && !read.value.is_null() && !is_written(read))
 }

@@ -13,6 +13,7 @@ mod drawing;
 mod initial;
 mod inquiry;
 mod linearized;
+mod lost_tokens;
 mod on_graph;
 mod outcome;
 mod skew;
@@ -64,6 +65,9 @@ pub struct LogRequest {
     pub clock_drift: Option<f64>,
     /// True if the smallest skew that would explain a violation is searched however long the log is.
     pub finds_skew: bool,
+    /// True if no time is spent on the skew that would explain a violation.
+    #[doc(hidden)]
+    pub is_verdict_enough: bool,
     /// True if the verdict is verified with an independent implementation.
     pub verifies: bool,
     /// The only strategy that is tried, so that a test can compare it with another implementation.
@@ -111,6 +115,9 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         log.forget_false_causes();
     }
 
+    let has_tokens = criterion.checker() == Some(Checker::Linearizable(Named::FencedMutex));
+    let lost_tokens = if has_tokens { lost_tokens::leave_out(&mut log, skew) } else { None };
+
     let mut assumptions = criterion.used(&request.request.assumptions);
     assumptions.is_jepsen |= log.is_jepsen();
     let visibility = assumptions.has_unknown_initial.then(|| initial::assume(&log, &criterion, &mut assumptions));
@@ -142,18 +149,18 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let is_invalid = outcome.is_invalid() && outcome.strategy != Some(StrategyName::PinnedClocks);
     let orders_clients_by_clocks = || criterion.profile().order == OrderUse::Clients && log.has_roaming_client();
     let uses_clocks = (criterion.profile().uses_real_time() || orders_clients_by_clocks()) && log.has_times();
-    let explanation =
-        (is_invalid && is_of_whole_log && uses_clocks && (request.finds_skew || log.operation_count() <= MAX_UNASKED))
-            .then(|| {
-                let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
-                let explanation = skew::explain(&mut log, &criterion, &assumptions, skew, bounds);
-                initial::set_writes(&mut log, &criterion, &assumptions, skew);
-                explanation
-            });
+    let wants_skew = request.finds_skew || log.operation_count() <= MAX_UNASKED && !request.is_verdict_enough;
+    let explanation = (is_invalid && is_of_whole_log && uses_clocks && wants_skew).then(|| {
+        let bounds = if request.finds_skew { bounds } else { bounds.within(UNASKED_TIME) };
+        let explanation = skew::explain(&mut log, &criterion, &assumptions, skew, bounds);
+        initial::set_writes(&mut log, &criterion, &assumptions, skew);
+        explanation
+    });
 
     let late_file = (outcome.is_invalid() && log.has_times()).then(|| log.note_on_late_file()).flatten();
     let judgement = &mut outcome.judgement;
     judgement.notes.extend(late_file);
+    judgement.notes.extend(lost_tokens);
     judgement.operations = judgement.operations.min(log.operation_count());
     let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
     judgement.notes.extend(told.map(|explanation| explanation.to_string()));

@@ -93,8 +93,8 @@ impl fmt::Display for SkewExplanation {
             }
             SkewExplanation::None => f.write_str("no difference of the clocks would make the whole log valid"),
             SkewExplanation::Between(invalid, valid) => {
-                write!(f, "only clocks that differ by more than {:?} could explain it", duration(invalid))?;
-                valid.map_or(Ok(()), |valid| write!(f, ", and {:?} would", duration(valid)))
+                write!(f, "the whole log could only be valid if clocks differ by more than {:?}", duration(invalid))?;
+                valid.map_or(Ok(()), |valid| write!(f, ", and {:?} would be enough", duration(valid)))
             }
         }
     }

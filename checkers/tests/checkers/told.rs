@@ -34,7 +34,7 @@ fn a_model_that_is_a_function_is_searched_like_any_other() {
 
     let twice = judged(1);
     assert_eq!(twice.name(), "invalid");
-    assert!(twice.reason().is_some_and(|reason| reason.contains("next, which returned 1,")), "{twice}");
+    assert!(twice.reason().is_some_and(|reason| reason.contains("next and got 1")), "{twice}");
 }
 
 #[test]

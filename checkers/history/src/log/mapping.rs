@@ -42,12 +42,13 @@ pub struct Mapping {
     /// The unit of times that are numbers: `ns`, `us`, `ms` or `s`.
     #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub time_unit: Option<TimeUnit>,
+    /// The format of times that are neither numbers nor ISO 8601, in the notation of `strptime`: `"%d.%m.%Y %H:%M:%S%.f"`.
+    pub time_format: Option<String>,
     /// The unit of durations.
     #[cfg_attr(test, schemars(with = "Option<schema::Words<TimeUnit>>"))]
     pub duration_unit: Option<TimeUnit>,
-    /// True if a name means the same client in all files, as in rotated logs, or if a customer calls several hosts.
-    ///
-    /// By default each file has its own clients.
+    /// True if `alice` in one file is the same client as `alice` in another, as in rotated logs. By default, each file has its
+    /// own clients.
     pub shared_clients: bool,
     /// Whether each client waits for an answer before its next request.
     pub sequential_clients: Option<bool>,
@@ -60,17 +61,21 @@ pub struct Mapping {
     /// It is needed only if it is larger than the last digit of the times.
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub resolution: Option<Resolution>,
-    /// True if no column is used just for its name.
+    /// True to use only the columns that the mapping names. By default, a column such as `version` may also be used as the
+    /// field of the same name.
     ///
     /// Presets and proposed mappings set it.
     pub only_named_columns: bool,
-    /// For a field, a regular expression whose first group, or else whole match, is used: `key = '^[^?]*'`. Cells that
-    /// do not match stay whole. Fields may share a column.
+    /// Takes only a part of a cell for a field. `key = '^[^?]*'` takes what stands before a question mark.
+    ///
+    /// The part is the first group of the regular expression, or its whole match if it has no group. Cells that do not match
+    /// stay whole. Fields may share a column.
     #[cfg_attr(test, schemars(with = "BTreeMap<schema::Words<Field>, String>"))]
     pub parts: BTreeMap<Field, Pattern>,
     /// The texts that stand for an empty cell, such as `-`.
     pub missing: Vec<String>,
-    /// True if a missing value was not logged. Otherwise it means an empty key.
+    /// True if an empty cell is a value that the log has left out. By default, a read with an empty cell has found that its key
+    /// has no value.
     pub empty_is_unlogged: bool,
     /// Operations and outcomes that depend on any columns.
     ///

@@ -1,5 +1,7 @@
 //! Times and durations as logs write them, in nanoseconds.
 
+use jiff::fmt::strtime;
+
 use super::mapping::TimeUnit;
 use crate::order::NEVER;
 use crate::{spelling, text};
@@ -26,6 +28,9 @@ const UNITS: [(&str, TimeUnit); 16] = [
     ("ms", TimeUnit::Milliseconds),
     ("s", TimeUnit::Seconds),
 ];
+
+const OTHER_FORMATS: &str = "; a mapping can give another format: `time-format = \"%b %d, %Y %H:%M:%S%.f\"` reads \
+                             Mar 1, 2026 10:00:00.5";
 
 const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
@@ -60,6 +65,24 @@ impl TimeForms {
         self.suggested_unit = self.suggested_unit.or(other.suggested_unit);
     }
 
+    /// Reads a date with a time in a format that the mapping has given.
+    pub(super) fn read_formatted(&mut self, written: &str, format: &str) -> Result<WrittenTime, String> {
+        let misfit = |error: jiff::Error| format!("`{written}` does not fit the time-format `{format}`: {error}");
+        let parts = strtime::parse(format, written).map_err(misfit)?;
+        let local = parts.to_datetime().map_err(misfit)?;
+        if parts.minute().is_none() {
+            return Err(format!("the time-format `{format}` has no time of day"));
+        }
+
+        // The digits that are written decide the step.
+        let iso = local.strftime(if parts.second().is_some() { "%FT%T%.f" } else { "%FT%R" }).to_string();
+        let time = moment(&iso).ok_or_else(|| format!("`{written}` is not between the years 1970 and 2262"))?;
+        let offset = i64::from(parts.offset().map_or(0, |offset| offset.seconds())) * TimeUnit::Seconds.nanoseconds();
+
+        self.has_dates = true;
+        Ok(WrittenTime { nanoseconds: time.nanoseconds.saturating_sub(offset).clamp(0, LATEST), ..time })
+    }
+
     /// Reads a time. `separator` stands between the columns of its file.
     pub(super) fn read(
         &mut self,
@@ -74,7 +97,8 @@ impl TimeForms {
             let has_date = written.contains(['T', 't', ' ', '/']);
             self.has_dates |= has_date;
             self.has_times_of_day |= !has_date;
-            return moment(written).or_else(|| moment(&from_access_log(written)?)).ok_or_else(expected);
+            let moment = moment(written).or_else(|| moment(&from_access_log(written)?));
+            return moment.ok_or_else(|| expected() + OTHER_FORMATS);
         }
 
         self.has_bare_numbers |= unit.is_none();
@@ -176,7 +200,10 @@ impl Number {
                 Ok(Ok(whole)) => Ok(Number { whole, billionths: 0, decimals: 0 }),
                 Ok(Err(_)) => Err(String::new()),
                 Err("") => decimal.ok_or_else(String::new),
-                Err(spelling::HAS_FRACTION) => decimal.or_else(|| Number::of_float(written)).ok_or_else(String::new),
+                Err(spelling::HAS_FRACTION) => decimal
+                    .or_else(|| Number::of_float(written))
+                    .or_else(|| Number::of_groups(written, separator))
+                    .ok_or_else(String::new),
                 Err(problem) => Err(format!(": {problem}")),
             },
         }
@@ -186,6 +213,12 @@ impl Number {
         let kept = fraction.get(..fraction.len().min(9)).filter(|_| fraction.bytes().all(|it| it.is_ascii_digit()))?;
         let billionths = text::natural(kept)? as i64 * 10_i64.pow(9 - kept.len() as u32);
         Some(Number { whole: text::natural(whole)?, billionths, decimals: kept.len() as u32 })
+    }
+
+    /// Reads a number with a fraction and separators of thousands.
+    fn of_groups(written: &str, separator: Option<u8>) -> Option<Number> {
+        let (whole, fraction) = spelling::split(written.trim(), separator).ok()?;
+        Number::of_digits((&whole, &fraction))
     }
 
     /// Reads a number with an exponent, as JSON writes small ones.
@@ -235,8 +268,28 @@ mod tests {
     fn a_duration_may_have_a_fraction_and_a_unit() {
         let read = |written| duration(written, Some(TimeUnit::Milliseconds), None).map(|it| it.nanoseconds);
         assert_eq!(
-            ["12", "0.25", "1.5 s", "7µs", "1e-3"].map(read),
-            [12_000_000, 250_000, 1_500_000_000, 7000, 1000].map(Ok)
+            ["12", "0.25", "1.5 s", "7µs", "1e-3", "5,005.6"].map(read),
+            [12_000_000, 250_000, 1_500_000_000, 7000, 1000, 5_005_600_000].map(Ok)
         );
+    }
+
+    #[test]
+    fn a_time_in_a_given_format_is_that_of_iso_8601() {
+        for (written, format, iso) in [
+            ("Nov 4, 2025 @ 02:15:00.091", "%b %d, %Y @ %H:%M:%S%.f", "2025-11-04T02:15:00.091"),
+            ("04.11.2025 02:15", "%d.%m.%Y %H:%M", "2025-11-04T02:15"),
+            ("11/4/2025 2:15:07 PM +0100", "%m/%d/%Y %I:%M:%S %p %z", "2025-11-04T14:15:07+01:00"),
+        ] {
+            let time = TimeForms::default().read_formatted(written, format).expect(written);
+            let expected = moment(iso).expect(iso);
+            assert_eq!((time.nanoseconds, time.step), (expected.nanoseconds, expected.step), "{written}");
+        }
+    }
+
+    #[test]
+    fn a_format_needs_a_date_and_a_time_of_day() {
+        for (written, format) in [("04.11.2025", "%d.%m.%Y"), ("Nov 4 02:15:00", "%b %d %H:%M:%S")] {
+            assert!(TimeForms::default().read_formatted(written, format).is_err(), "{written}");
+        }
     }
 }

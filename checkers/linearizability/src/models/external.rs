@@ -265,8 +265,8 @@ impl Model for Told {
         let OpText { f, value, result, context } = self.cache().ops[*op as usize].clone();
         let value = if value == "null" { String::new() } else { format!(" {value}") };
         match (result, context.failure) {
-            (Some(result), _) => format!("called {f}{value}, which returned {result},"),
-            (None, Some(_)) => format!("called {f}{value}, which failed,"),
+            (Some(result), _) => format!("called {f}{value} and got {result}"),
+            (None, Some(_)) => format!("called {f}{value} and failed"),
             (None, None) => format!("called {f}{value}"),
         }
     }

@@ -65,6 +65,10 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         if let Some(at) = guessed {
             columns.entry(field).or_insert(at);
         }
+
+        if field == Field::Start && ![Field::Start, Field::End, Field::Time].iter().any(|it| columns.contains_key(it)) {
+            columns.extend(times_by_cells(survey, &free_columns(survey, &columns)));
+        }
     }
 
     if let Some(at) = (0..survey.columns.len()).find(|at| survey.cells(Some(*at)).any(is_request_line)) {
@@ -75,6 +79,11 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         survey.columns.get_index_of("name").filter(|_| !columns.contains_key(&Field::F)).map(|at| (Field::F, at)),
     );
 
+    if let Some(at) = outcomes_by_cells(survey, &columns) {
+        columns.retain(|_, taken| *taken != at);
+        columns.insert(Field::Type, at);
+    }
+
     if let [Some(writes), Some(reads)] = [WRITES, READS].map(|names| Rows::of(survey, &columns, names)) {
         let arguments = arguments_by_cells(&writes, &reads, &columns);
         columns.extend(arguments.map(|at| (Field::Argument, at)));
@@ -83,6 +92,40 @@ pub(super) fn guess(survey: &Survey, mapping: &Mapping) -> BTreeMap<Field, usize
         columns.extend(results.map(|at| (Field::Result, at)));
     }
     columns
+}
+
+/// Finds the times of the requests where no column with a usual name has times that can be read.
+fn times_by_cells(survey: &Survey, free: &[usize]) -> Vec<(Field, usize)> {
+    let has_clock_times = |at: &usize| survey.column(*at).any(|cell| cell.contains(':'));
+    let timed: Vec<usize> = free.iter().copied().filter(has_clock_times).collect();
+
+    let first_time = |at: usize| Some((times::of_column(survey, at).first()?.as_ref()?.nanoseconds, at));
+    let readable: BTreeSet<(i64, usize)> = timed.iter().filter_map(|at| first_time(*at)).collect();
+    if (1..=2).contains(&readable.len()) {
+        return [Field::Start, Field::End].into_iter().zip(readable.into_iter().map(|(_, at)| at)).collect();
+    }
+
+    // The try of the proposal then says what is wrong with their format.
+    let named = |field: Field| timed.iter().find(|at| is_named_like(&survey.columns[**at], field));
+    let end = named(Field::End);
+    let start = timed.iter().find(|at| Some(*at) != end && is_named_like(&survey.columns[**at], Field::Start));
+    [(Field::Start, start), (Field::End, end)].into_iter().filter_map(|(field, at)| Some((field, *at?))).collect()
+}
+
+/// Finds the outcomes in a column of any name: it says `ok` for each kind of operation, so it has no values.
+fn outcomes_by_cells(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Option<usize> {
+    let of_operations = *columns.get(&Field::F).filter(|_| !columns.contains_key(&Field::Type))?;
+    let operations = BTreeSet::from_iter(survey.column(of_operations));
+
+    let has_outcomes = |at: &usize| {
+        let successes = survey.column(of_operations).zip(survey.column(*at)).filter(|(_, cell)| is_success(cell));
+        BTreeSet::from_iter(successes.map(|(f, _)| f)) == operations
+    };
+    columns.get(&Field::Result).copied().into_iter().chain(free_columns(survey, columns)).find(has_outcomes)
+}
+
+fn is_success(cell: &str) -> bool {
+    ["ok", "success", "succeeded"].iter().any(|word| word.eq_ignore_ascii_case(cell))
 }
 
 /// Returns true if a column has a name that those of this field usually have.
@@ -106,7 +149,7 @@ pub(super) fn is_of_client_or_body(column: &str) -> bool {
     is_named_like(column, Field::Process) || NO_VALUES.iter().any(|part| has_part(column, part))
 }
 
-fn free_columns(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Vec<usize> {
+pub(super) fn free_columns(survey: &Survey, columns: &BTreeMap<Field, usize>) -> Vec<usize> {
     (0..survey.columns.len()).filter(|at| !columns.values().any(|taken| taken == at)).collect()
 }
 

@@ -81,12 +81,19 @@ pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
 
     let named = columns.iter().map(|(field, at)| (field.to_string(), survey.columns[*at].as_str()));
     section(&mut toml, "columns", named.filter(|(field, name)| is_foreign || !name.eq_ignore_ascii_case(field)));
+    toml += &missing_fields(survey, &columns);
 
     let parts =
         [Field::F, Field::Key].into_iter().filter_map(|field| Some((field.to_string(), part(field, cells(field))?)));
     section(&mut toml, "parts", parts);
     section(&mut toml, "operations", operations.into_iter());
+
+    let has_unknown_words =
+        outcomes.iter().any(|(status, outcome)| *outcome == "info" && !status.starts_with(['4', '5']));
     section(&mut toml, "outcomes", outcomes.into_iter());
+    if has_unknown_words {
+        toml += "# \"info\" means unknown. Write \"ok\" for a success, and \"fail\" if the request certainly had no effect.\n";
+    }
 
     // A service also logs other things than requests, such as its start.
     if let Some(at) = columns.get(&Field::F).filter(|at| survey.column(**at).any(str::is_empty)) {
@@ -95,6 +102,24 @@ pub(super) fn propose(survey: &Survey, mapping: &Mapping) -> Option<String> {
     }
 
     (columns.contains_key(&Field::F) && toml.contains('[')).then_some(toml)
+}
+
+/// Returns comments with the usual fields for which no column was found, if there are columns left.
+fn missing_fields(survey: &Survey, columns: &BTreeMap<Field, usize>) -> String {
+    let usual: [(&[Field], &str); 3] = [
+        (&[Field::Key], "the object that a request is for"),
+        (&[Field::Value, Field::Argument, Field::Result], "what was written or read"),
+        (&[Field::Process], "the client"),
+    ];
+    let missing = usual.iter().filter(|(fields, _)| !fields.iter().any(|field| columns.contains_key(field)));
+    let lines: String = missing.map(|(fields, meaning)| format!("#   {} = {meaning}\n", fields[0])).collect();
+
+    let free = columns::free_columns(survey, columns).into_iter().take(MAX_ENTRIES);
+    let names: Vec<String> = free.map(|at| quoted(&survey.columns[at])).collect();
+    if lines.is_empty() || names.is_empty() {
+        return String::new();
+    }
+    format!("# These columns are left: {}. One of them may be:\n{lines}", names.join(", "))
 }
 
 /// Returns the pattern that takes a method or a path out of these cells, if they have more.

@@ -20,6 +20,7 @@ impl MappedRow<'_> {
         let time = match field {
             _ if written.is_empty() || written == "-" => return Ok(None),
             Field::Duration => times::duration(&written, self.binding.unit(field), self.row.separator()),
+            _ if let Some(format) = &self.reading.mapping.time_format => forms.read_formatted(&written, format),
             _ => forms.read(&written, self.unit_of_time(field, &written), self.row.separator()),
         };
         time.map(Some).map_err(|problem| self.row.error(self.binding.get(field), problem))

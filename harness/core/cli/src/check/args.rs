@@ -77,7 +77,7 @@ pub(crate) struct CheckArgs {
     initial: Option<Value>,
     /// The history begins after its registers were first written, so each may have held any value
     #[arg(long, conflicts_with = "initial", help_heading = MODEL)]
-    unknown_initial: bool,
+    pub(super) unknown_initial: bool,
     /// How to use a failed compare-and-set: ignore it (drop), or conclude that the value was another one (observe)
     #[arg(long, value_name = "HOW", value_enum, default_value = "drop", help_heading = MODEL)]
     failed_cas: FailedCasArg,

@@ -19,10 +19,12 @@ use grudge_testbed::spec;
 use serde_json::Value;
 
 use super::checked::CheckedHistory;
-use super::{Task, draw};
+use super::{Task, draw, proposal};
 
 /// The most operations of a graph that is written.
 const MAX_DRAWN: usize = 100_000;
+/// The most operations of a log that is read a second time for a hint.
+const MAX_READ_AGAIN: usize = 100_000;
 /// A longer cell is shortened in a counterexample.
 const MAX_CELL_CHARS: usize = 60;
 
@@ -61,7 +63,7 @@ pub(super) fn check(task: &Task<'_>) -> Result<CheckedHistory, Failure> {
     judged.judged.judgement.notes.extend(task.unsplit_note(is_keyed));
 
     if matches!(judged.judged.judgement.verdict, Verdict::Invalid { .. }) && args.preset.is_none() {
-        judged.judged.judgement.notes.extend(doubt_of_start(&task.readings.of_log.mapping));
+        judged.judged.judgement.notes.extend(doubt_of_start(task, count));
     }
 
     graph.map(|graph| graph.write(&judged)).transpose()?;
@@ -91,10 +93,24 @@ pub(super) fn request(task: &Task<'_>, mapping: &Mapping) -> Result<LogRequest, 
 }
 
 /// Most services write a line when its request ends. Taking that time for the start makes correct ones look wrong.
-fn doubt_of_start(Mapping { columns, .. }: &Mapping) -> Option<String> {
-    let column = columns.get(&Field::Start).filter(|_| !columns.contains_key(&Field::End))?;
-    let says_so = ["start", "beg"].iter().any(|word| column.to_lowercase().contains(word));
-    (!says_so).then(|| format!("`{column}` was taken for the start of a request; if it is the end, name it as `end`"))
+fn doubt_of_start(task: &Task<'_>, operations: usize) -> Option<String> {
+    let mut as_end = task.readings.of_log.clone();
+    let columns = &mut as_end.mapping.columns;
+    let column = columns.remove(&Field::Start).filter(|_| !columns.contains_key(&Field::End))?;
+    if ["start", "beg"].iter().any(|word| column.to_lowercase().contains(word)) {
+        return None;
+    }
+
+    columns.insert(Field::End, column.clone());
+    let is_small = operations <= MAX_READ_AGAIN;
+    let tried = is_small.then(|| proposal::try_reading(task, &as_end, task.args.unknown_initial).ok()).flatten();
+
+    Some(match tried.map(|tried| tried.verdict) {
+        Some(Verdict::Valid) => {
+            format!("warning: it would be valid if `{column}` were the end of a request; if it is, name it as `end`")
+        }
+        _ => format!("`{column}` was taken for the start of a request; if it is the end, name it as `end`"),
+    })
 }
 
 pub(super) fn read(task: &Task<'_>, reading: &LogReading) -> Result<OperationLog, Failure> {

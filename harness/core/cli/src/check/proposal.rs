@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use grudge_checkers::history::log::{Field, LogFile, Mapping, Survey};
+use grudge_checkers::gate::Refusal;
+use grudge_checkers::history::log::{Field, LogFile, LogReading, Mapping, Survey};
 use grudge_checkers::log_check;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::console::names::{shortened, value_name};
@@ -18,6 +19,9 @@ const MAX_REASON_CHARS: usize = 300;
 
 const NO_LOG: &str = "\nA log needs names for its columns, from a first row or from `line` in a mapping, and the result of \
                       each read. Logs of statements have no results, such as PostgreSQL's csvlog and Redis' MONITOR.";
+
+const OTHER_NAMES: &str = "under [operations], translate each to a name that a model knows, such as \"read\", \"write\", \
+                           \"acquire\" or \"release\", or to \"ignore\"";
 
 const PYTHON: &str = "\nThe file begins with a dictionary as Python prints it. JSON has double quotes: write each line with \
                       `json.dumps`.";
@@ -43,16 +47,23 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
     let (toml, result) = best_of(task, toml);
     let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
     let sentence = match result {
-        Ok(Try { operations, extent, verdict }) => {
+        Ok(Try { operations, extent, verdict, has_unknown_initial }) => {
             let files = if task.inputs.len() > 1 { "the files together are" } else { "the file alone is" };
-            format!(
-                "This mapping may fit: by it there are {operations} operations, {extent}, and {files} {}",
-                verdict.name()
-            )
+            let judgement = match verdict {
+                Verdict::Valid if has_unknown_initial && !task.args.unknown_initial => {
+                    format!("with --unknown-initial {files} valid")
+                }
+                Verdict::Valid => format!("{files} valid"),
+                _ => "it shows a violation, which a mistake in the mapping can also cause".to_owned(),
+            };
+            format!("This mapping may fit: by it there are {operations} operations, {extent}, and {judgement}")
         }
         Err(reason) => format!("This mapping does not fit yet ({})", escaped(&shortened(&reason, MAX_REASON_CHARS))),
     };
-    format!("{by_preset}\n{sentence}. Correct it, save it, and name the file with --mapping:\n\n{toml}")
+    format!(
+        "{by_preset}\nA mapping tells Grudge what the columns mean. {sentence}. Correct it, save it, and name the file \
+         with --mapping:\n\n{toml}"
+    )
 }
 
 fn has_python_dictionaries(file: &dyn LogFile) -> bool {
@@ -62,10 +73,11 @@ fn has_python_dictionaries(file: &dyn LogFile) -> bool {
 }
 
 /// What a mapping makes of the files of a history.
-struct Try {
+pub(super) struct Try {
     operations: usize,
     extent: String,
-    verdict: Verdict,
+    pub verdict: Verdict,
+    has_unknown_initial: bool,
 }
 
 fn fits(task: &Task<'_>, file: usize, preset: Preset) -> bool {
@@ -78,33 +90,57 @@ fn fits(task: &Task<'_>, file: usize, preset: Preset) -> bool {
 
 /// Tries a proposal, and its variants if it cannot read the files or accuses them.
 fn best_of(task: &Task<'_>, toml: String) -> (String, Result<Try, String>) {
-    let first = tried(task, &toml);
-    let variant = match &first {
-        Err(_) => Some(format!("skip-stray-lines = true\n{toml}")),
-        Ok(Try { verdict: Verdict::Invalid { .. }, .. }) => Survey::with_time_as_end(&toml),
-        Ok(_) => None,
+    let as_asked = task.args.unknown_initial;
+    let first = tried(task, &toml, as_asked);
+
+    let variants = match &first {
+        Err(_) => vec![(format!("skip-stray-lines = true\n{toml}"), as_asked)],
+        Ok(Try { verdict: Verdict::Invalid { .. }, .. }) => {
+            let as_end = Survey::with_time_as_end(&toml);
+            let mut variants = Vec::from_iter(as_end.clone().map(|as_end| (as_end, as_asked)));
+
+            // Most exports begin while the store has data.
+            let readings = [toml.clone()].into_iter().chain(as_end).filter(|_| !as_asked);
+            variants.extend(readings.map(|reading| (reading, true)));
+            variants
+        }
+        Ok(_) => Vec::new(),
     };
 
-    let second = variant.map(|variant| (tried(task, &variant), variant));
-    match second {
-        Some((Ok(second), variant)) if first.is_err() || second.verdict == Verdict::Valid => (variant, Ok(second)),
-        _ => (toml, first),
-    }
+    let better = variants.into_iter().find_map(|(variant, has_unknown_initial)| {
+        let second = tried(task, &variant, has_unknown_initial).ok()?;
+        (first.is_err() || second.verdict == Verdict::Valid).then_some((variant, Ok(second)))
+    });
+    better.unwrap_or((toml, first))
 }
 
 /// # Errors
 /// The reason why it gives no verdict.
-fn tried(task: &Task<'_>, toml: &str) -> Result<Try, String> {
+fn tried(task: &Task<'_>, toml: &str, has_unknown_initial: bool) -> Result<Try, String> {
     let reading = mapping::with_options(toml::from_str(toml).map_err(|error| error.to_string())?, task.args);
-    let log = logs::read_without_advice(task, &reading).map_err(|error| error.to_string())?;
+    try_reading(task, &reading, has_unknown_initial)
+}
+
+/// Checks the files in a way that the user has not asked for, and gives up soon.
+///
+/// # Errors
+/// The reason why it gives no verdict.
+pub(super) fn try_reading(task: &Task<'_>, reading: &LogReading, has_unknown_initial: bool) -> Result<Try, String> {
+    let log = logs::read_without_advice(task, reading).map_err(|error| error.to_string())?;
     let operations = log.operation_count();
     let extent = log.extent();
 
     let mut request = logs::request(task, &reading.mapping).map_err(|failure| failure.to_string())?;
     request.request.limits.time = TRY_TIME;
+    request.request.assumptions.has_unknown_initial = has_unknown_initial;
+    request.is_verdict_enough = true;
 
-    match log_check::judge(log, &request).map_err(|refusal| refusal.to_string())?.judged.judgement.verdict {
+    let judged = log_check::judge(log, &request).map_err(|refusal| match refusal {
+        Refusal::NoModel(_) => format!("{refusal}; {OTHER_NAMES}"),
+        _ => refusal.to_string(),
+    })?;
+    match judged.judged.judgement.verdict {
         Verdict::Unknown { reason } => Err(reason),
-        verdict => Ok(Try { operations, extent, verdict }),
+        verdict => Ok(Try { operations, extent, verdict, has_unknown_initial }),
     }
 }
