@@ -1,4 +1,4 @@
-"""A small shop. The variable MISTAKES turns on three mistakes, each of which stands beside its repair."""
+"""A small shop. The variable MISTAKES turns on three mistakes, each of which stands beside its fix."""
 
 import contextlib
 import os

@@ -197,7 +197,7 @@ pub enum Topic {
     Writes(Vec<PathBuf>),
     /// A new TCP connection between this node and another.
     Connections(usize),
-    /// A call on a file that the disk of any node begins to hold.
+    /// A file operation that the disk of any node begins to hold.
     HeldCalls,
 }
 

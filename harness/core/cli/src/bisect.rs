@@ -104,7 +104,7 @@ fn summary(report: &BisectionReport) -> String {
 
     let (sentence, clean, doubt) = match &report.answer {
         Answer::Repaired { affected, clean, doubt } => {
-            (format!("repaired after {affected}, in {}", candidates(report, affected, clean)), clean, doubt)
+            (format!("fixed after {affected}, in {}", candidates(report, affected, clean)), clean, doubt)
         }
         Answer::Introduced { affected, clean, doubt } => {
             (format!("introduced after {clean}, in {}", candidates(report, clean, affected)), clean, doubt)

@@ -123,10 +123,7 @@ fn stat(input: &HistoryInput, as_json: bool) -> Result<(), Failure> {
     }
 
     let tables = terminal::tables(&operations, &faults);
-    terminal::print(&format!(
-        "{} operations of {processes} processes on {keys} keys in {seconds:.1} s\n{tables}",
-        calls.len()
-    ));
+    terminal::print(&format!("{} operations on {keys} keys in {seconds:.1} s\n{tables}", calls.len()));
     Ok(())
 }
 

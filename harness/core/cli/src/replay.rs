@@ -96,7 +96,7 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     if !args.json && !args.bisect && recorded.signature.is_invalid() {
         match replayed.tries.iter().find(|one| one.came_back) {
             Some(failed) => next_step::after_failure(&failed.run),
-            None => next_step::suggest_option("unless the defect was repaired, try more often", "a higher --tries"),
+            None => next_step::suggest_option("unless the defect was fixed, try more often", "a higher --tries"),
         }
     }
 

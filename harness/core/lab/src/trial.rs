@@ -61,7 +61,7 @@ struct StoredRecord {
 pub enum Observations {
     /// All that they did, if the [job](super::Job::study) has asked for that.
     Steps(Vec<Activity>),
-    /// What shows from outside: roles and log lines, calls on files if the test records those, and the messages of
+    /// What shows from outside: roles and log lines, file operations if the test records those, and the messages of
     /// Maelstrom's nodes.
     Signs { lanes: Vec<LaneEvent>, calls: Vec<FileCallRow>, messages: Box<dyn Iterator<Item = MessageRecord>> },
 }

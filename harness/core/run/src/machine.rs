@@ -46,20 +46,20 @@ pub(super) async fn fit(mut spec: TestSpec, unsupported: Unsupported) -> Result<
         tracing::warn!("fault `{kind}` is left out, since it cannot be injected on this machine: {problem}");
         spec.faults.retain(|selector| selector.kind() != kind);
 
-        // Calls on files are seen by the layer that injects disk faults.
+        // File operations are seen by the layer that injects disk faults.
         spec.record_files &= kind != FaultKind::Disk;
     }
 
     Ok(spec)
 }
 
-/// Refuses a test that records calls on files, or waits for one, if they cannot be seen here.
+/// Refuses a test that records file operations, or waits for one, if they cannot be seen here.
 pub(super) async fn check_disk_layer(spec: &TestSpec, is_local: bool) -> Result<(), Failure> {
     if !spec.preparations().contains(&Preparation::DiskLayer) {
         return Ok(());
     }
     if !disk::IS_BUILT {
-        return Err(Failure::left_out("the file system that sees calls on files", "disks"));
+        return Err(Failure::left_out("the file system that sees file operations", "disks"));
     }
 
     // The faults that need the layer were tried already, and hosts try it themselves.
@@ -68,7 +68,7 @@ pub(super) async fn check_disk_layer(spec: &TestSpec, is_local: bool) -> Result<
         && !was_tried
         && let Some((_, problem)) = problem_of(FaultKind::Disk, sandbox::is_bare()).await
     {
-        return Err(anyhow!("calls on files cannot be seen on this machine: {problem}").into());
+        return Err(anyhow!("file operations cannot be seen on this machine: {problem}").into());
     }
     Ok(())
 }

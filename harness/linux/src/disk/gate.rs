@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::FilePattern;
 
-/// A call on a file at which a node can be held.
+/// A file operation at which a node can be held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileCall {

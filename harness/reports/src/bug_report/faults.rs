@@ -52,7 +52,7 @@ fn words(kind: FaultKind) -> Words {
         FaultKind::Packets => {
             ("a bad network", "packets between nodes were lost, delayed, reordered, repeated or damaged")
         }
-        FaultKind::Stall => ("a stalled call on a file", "one call on a file did not return, while other threads ran"),
+        FaultKind::Stall => ("a stalled file operation", "one file operation did not return, while other threads ran"),
         FaultKind::Preempt => {
             ("preempted threads", "threads lost the processor for up to 256 ms at a time, while others ran")
         }
@@ -129,6 +129,7 @@ impl ToldFault<'_> {
             (Some(FaultKind::Kill), _) => format!("{nodes} {was} killed"),
             (Some(FaultKind::Power), _) => format!("{nodes} lost power"),
             (Some(FaultKind::Stop), _) => format!("{nodes} {was} shut down"),
+            (Some(FaultKind::Client), _) => format!("{} {was} hit by {drawn}", capitalized(&nodes)),
             _ => format!("{} at {nodes} ({drawn})", capitalized(noun(span))),
         }
     }

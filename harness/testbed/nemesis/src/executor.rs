@@ -36,7 +36,7 @@ pub type FaultTask = BoxFuture<'static, FaultTaskResult>;
 pub enum FaultTaskResult {
     /// A node has met the condition of a step.
     Observed { step: StepId, node: String },
-    /// A node is held at the call on a file that a step waits for.
+    /// A node is held at the file operation that a step waits for.
     Held { step: StepId, call: HeldCall },
     /// A fault was injected or not. A node that is `held` at its failpoint is to be resumed now.
     Started { step: StepId, fault: Fault, held: bool, outcome: Result<Box<BegunFault>, FaultError> },

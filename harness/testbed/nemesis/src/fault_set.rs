@@ -31,7 +31,7 @@ pub enum FaultSelector {
     On(Fault),
     /// A fault of this kind on the node that reaches this failpoint, or any failpoint.
     AtFailpoint(FaultKind, Option<Failpoint>),
-    /// A fault of this kind on a node that makes this call on a file, just before or after it.
+    /// A fault of this kind on a node that makes this file operation, just before or after it.
     AtCall(FaultKind, FileCall),
 }
 

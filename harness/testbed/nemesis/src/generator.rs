@@ -41,7 +41,7 @@ const ARM_WINDOW: Range<u64> = 4_000..8_000;
 /// Share of the failpoints at which a node is hit on its second visit.
 const SECOND_VISIT_SHARE: f64 = 0.2;
 
-/// The number of the call on a file at which a node is hit.
+/// The number of the file operation at which a node is hit.
 const CALLS: Range<u64> = 1..4;
 
 /// Returns true if nodes reach this failpoint after every loss of a leader, or under any load. The others are reached

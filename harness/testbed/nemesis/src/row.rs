@@ -116,7 +116,7 @@ pub(crate) enum HeldAt {
     Call(InterruptedCall),
 }
 
-/// A call on a file during which a fault began.
+/// A file operation during which a fault began.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct InterruptedCall {
     pub(crate) moment: Moment,

@@ -36,7 +36,8 @@ pub struct Step {
     /// The trigger that begins the fault (default `{ calm = "1s" }`).
     #[serde(default)]
     pub when: Trigger,
-    /// Arms a trigger that fires at a node only once all earlier faults have been over for this long.
+    /// The trigger is ignored until all earlier faults have been over for this long. Only for triggers that fire at a node,
+    /// such as a log line.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub gap: Option<Duration>,
@@ -46,8 +47,8 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub within: Option<Duration>,
-    /// `true` injects the fault even if `leader` or `acknowledged` has not fired in time, and lets `hold` end it if
-    /// `until` has not.
+    /// With `true`, the step goes on even if a trigger does not fire in time. That holds for the triggers `leader` and
+    /// `acknowledged` in `when`, and for any trigger in `until`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub anyway: bool,
     /// The fault, with its targets and parameters, or as `--faults` names it: `"kill:leader"`. Required.
@@ -58,12 +59,13 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub hold: Option<Duration>,
-    /// A trigger, other than `calm` and `previous`, that ends the fault. It counts from the fault's beginning, and
-    /// `hold` becomes its time limit.
+    /// A trigger that ends the fault. `hold` is then the longest that the fault may last. The triggers `calm` and `previous`
+    /// cannot be used here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Trigger>,
-    /// How often the step is taken in all (default 1). `{ times = 3, steps = 2 }` includes the step before. Not with
-    /// `at`.
+    /// How many times the step is carried out (default 1). A step with the trigger `at` cannot be repeated.
+    ///
+    /// `{ times = 3, steps = 2 }` carries out the previous step and this one as a pair, three times in all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<Repeat>,
 }
@@ -106,7 +108,7 @@ pub enum Trigger {
     /// A node meets a condition that is visible from outside: `log = "compacted", node = "n2", nth = 3`, `role =
     /// "leader"`. The target `here` is that node.
     Observed(NodeCondition),
-    /// A node makes a call on a file, and is held there until the fault is injected:
+    /// A node makes a file operation, and is held there until the fault is injected:
     /// `before = "rename", file = "db.tmp"`.
     File(FileStop),
 }
@@ -128,7 +130,7 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     calm: Option<Duration>,
-    /// Only in `until`: 1 fires when the next step has begun or was skipped, 2 at the step after that.
+    /// `until = { next = 1 }` ends a fault when the next step has begun or was skipped. With 2, it waits for the step after that.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<u64>,
     /// Fires after this many changes of leader.
@@ -180,7 +182,7 @@ struct Written {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<FileCall>>"))]
     before: Option<FileCall>,
-    /// Fires just after such a call on a file.
+    /// Fires just after such a file operation.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "spellings::call_before_step")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<schema::Words<FileCall>>"))]
     after: Option<FileCall>,

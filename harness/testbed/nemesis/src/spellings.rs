@@ -72,7 +72,7 @@ pub(super) fn call_before_step<'de, D: Deserializer<'de>>(deserializer: D) -> Re
 
     if word.parse::<SignedDuration>().is_ok() {
         return Err(D::Error::custom(format!(
-            "`after` names a call on a file; for a time of the run write `at = \"{word}\"`, and for a delay after the \
+            "`after` names a file operation; for a time of the run write `at = \"{word}\"`, and for a delay after the \
              step before, `previous = \"{word}\"`"
         )));
     }

@@ -188,7 +188,7 @@ pub struct TestSpec {
     /// Ends the run at the first violation that is seen while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
-    /// Records the nodes' calls on files in `files.csv`.
+    /// Records the nodes' file operations in `files.csv`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub record_files: bool,
     /// Successful operations without which the verdict is `unknown`.

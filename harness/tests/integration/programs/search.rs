@@ -69,7 +69,7 @@ fn a_parameter_with_which_the_server_does_not_start_is_given_up() {
 fn a_correct_server_is_valid_at_all_its_crash_points() {
     let Some(checkout) = Checkout::with_server(REPLACING, "") else { return };
     let summary = checkout.run(&format!("{SEARCH} {CRASH_POINTS} --runs 1 --time 15s"), 0);
-    assert_has(&summary, "crash points: 6 of 6 tried, at 3 calls on files");
+    assert_has(&summary, "crash points: 6 of 6 tried, at 3 file operations");
 }
 
 #[test]

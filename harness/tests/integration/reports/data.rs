@@ -75,7 +75,7 @@ fn history_cut_keeps_operations_whole() {
 fn a_history_has_the_same_figures_in_every_format() {
     let store = with_history(HISTORY);
     let figures = store.run("history stat h.csv", 0);
-    assert!(figures.starts_with("2 operations of 2 processes on 2 keys in 3.0 s"), "{figures}");
+    assert!(figures.starts_with("2 operations on 2 keys in 3.0 s"), "{figures}");
 
     for format in ["json", "edn"] {
         store.write(&format!("h.{format}"), &store.run(&format!("history cat h.csv --format {format}"), 0));

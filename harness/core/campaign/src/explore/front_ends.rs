@@ -1,7 +1,7 @@
 //! The rounds in which the search of a built-in replica runs it as a program.
 //!
 //! Its state machine is far cheaper to run, but lacks the code that speaks to clients, the services that are built
-//! there, and the single calls on files. Each round is a search of its own, in the folder of the main one.
+//! there, and the single file operations. Each round is a search of its own, in the folder of the main one.
 
 use std::fmt;
 use std::path::Path;
@@ -26,7 +26,7 @@ const GROWTH: u64 = 4;
 /// The runs of the first round, which together cost about as much as those before it. Each further round has twice as
 /// many, so that a long search belongs mostly to the state machines.
 const RUNS_OF_FIRST_ROUND: u64 = 20;
-/// So few runs have to go round the workloads and the calls on files.
+/// So few runs have to go round the workloads and the file operations.
 const LEFT_TO_STATE_MACHINES: [Mechanism; 6] = [
     Mechanism::Variations,
     Mechanism::Feedback,

@@ -17,7 +17,7 @@ pub enum Mechanism {
     Failpoints,
     /// Variations of the episodes that have led to a rare moment
     Variations,
-    /// A crash at every call on files in turn, also in the first start
+    /// A crash at every file operation in turn, also in the first start
     CrashPoints,
     /// The loss, delay and repetition of every type of messages in turn
     Messages,
@@ -31,7 +31,7 @@ pub enum Mechanism {
     Drills,
     /// A bad network throughout a run, and one outage after another
     Storms,
-    /// A crash at every call on files of the very first start
+    /// A crash at every file operation of the very first start
     FirstStarts,
     /// The tests that have failed in earlier searches
     Regressions,

@@ -128,7 +128,7 @@ fn time_of_call(recorded: Duration, schedule: &Schedule) -> Duration {
     stops.map(RecordedFault::start_time).find(|start| batch.contains(start)).unwrap_or(recorded)
 }
 
-/// Removes the calls on files that belong to the first start of the nodes, which lasts until an operation has succeeded.
+/// Removes the file operations that belong to the first start of the nodes, which lasts until an operation has succeeded.
 /// A server may open its port before its files, and those calls would be taken for its routine. If a crash interrupts
 /// them, they would be taken for its recovery. Returns the different ones, in their order.
 pub(super) fn take_calls_of_first_start(

@@ -385,7 +385,7 @@ impl SearchSpace {
         })
     }
 
-    /// Returns the kinds of crashes that may hit any node at a call on its files.
+    /// Returns the kinds of crashes that may hit any node at a file operation.
     pub(super) fn crashes_at_calls(&self) -> Vec<FaultKind> {
         if !self.world.can_record_files() {
             return Vec::new();
@@ -398,7 +398,7 @@ impl SearchSpace {
         self.system.can_start_anew() && self.system.init.is_empty() && !self.crashes_at_calls().is_empty()
     }
 
-    /// Returns the ways in which a call on files may fail.
+    /// Returns the ways in which a file operation may fail.
     pub(super) fn errors_at_calls(&self) -> Vec<ErrorForm> {
         if !self.faults.contains(&FaultSelector::Any(FaultKind::Disk)) {
             return Vec::new();

@@ -125,7 +125,7 @@ impl SearchReport {
             lines.push(format!("  runs by parameter: {}", counts(&coverage.parameters)));
         }
         if let Some(CrashPointReport { calls, points }) = &self.crash_points {
-            lines.extend(points.lines("crash points", &format!("at {} on files", counted(*calls, "call"))));
+            lines.extend(points.lines("crash points", &format!("at {}", counted(*calls, "file operation"))));
         }
         if let Some(points) = &self.first_starts {
             lines.extend(points.lines("crash points of the first start", "each in a run of its own"));

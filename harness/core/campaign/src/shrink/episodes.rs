@@ -40,7 +40,7 @@ pub(super) fn suspects(original: &Original<'_>) -> Vec<TestSpec> {
         first += steps.len();
     }
 
-    // Only the search needs the calls on files. An early end saves no time, since rivals wait for the runs that pass.
+    // Only the search needs the file operations. An early end saves no time, since rivals wait for the runs that pass.
     let plain = TestSpec {
         script: Vec::new(),
         faults: Vec::new(),

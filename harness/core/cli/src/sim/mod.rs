@@ -64,8 +64,8 @@ pub(super) struct SimArgs {
     /// Number of seeds to run in parallel [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Reduce a failing test to a smaller one, written to small.toml in the run's folder (see `grudge shrink`); of many
-    /// seeds, the first of each that fail alike. Takes up to 2 minutes in all, for programs 10
+    /// Reduce a failing test to a smaller one, written to small.toml in the run's folder (see `grudge shrink`). With
+    /// --seeds, shrink one run for each kind of failure. This takes at most 2 minutes, or 10 minutes for programs
     #[arg(long)]
     shrink: bool,
     /// Write the run's folder below this directory; of many seeds, only the first 20 that fail and one of each kind

@@ -1,4 +1,4 @@
-//! Records the nodes' calls on files while a run goes on.
+//! Records the nodes' file operations while a run goes on.
 
 use std::convert::Infallible;
 use std::path::Path;

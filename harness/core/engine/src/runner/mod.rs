@@ -90,7 +90,7 @@ pub struct Run {
     pub require: Require,
     /// Ends the run as soon as a violation is certain.
     pub fail_fast: bool,
-    /// Records the nodes' calls on files beside the history. The cluster must have a disk layer.
+    /// Records the nodes' file operations beside the history. The cluster must have a disk layer.
     pub record_files: bool,
     /// The file of the history.
     pub history: PathBuf,

@@ -25,7 +25,7 @@ const TRIGGER: &str = "a trigger on a file";
 /// Interval between two looks for a held call.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
 
-/// A call on a file at which a node is held.
+/// A file operation at which a node is held.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldCall {
     /// The node's process.

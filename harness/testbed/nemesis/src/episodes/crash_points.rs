@@ -1,4 +1,4 @@
-//! The episode that crashes a node at one call on its files.
+//! The episode that crashes a node at one file operation.
 //!
 //! Most defects of recovery need just one crash, between two particular calls: Pillai et al., "All File Systems Are Not
 //! Created Equal", 2014. In a cluster, the other nodes mostly repair what that node has lost, unless its copy is the only

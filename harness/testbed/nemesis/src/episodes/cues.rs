@@ -107,7 +107,7 @@ impl Cues {
         tempo: Tempo,
         rng: &mut ChaCha8Rng,
     ) -> Option<Trigger> {
-        // Each source gets the same share, or the hundreds of lines in a log would crowd out the few calls on files.
+        // Each source gets the same share, or the hundreds of lines in a log would crowd out the few file operations.
         let mut sources: BTreeMap<Source, Vec<(&Cue, u64)>> = BTreeMap::new();
         for (cue, _) in self.seen.iter().filter(|(_, counts)| counts.contains_key(&occasion)) {
             sources.entry(cue.source()).or_default().push((cue, self.weight(cue, occasion, tempo)));

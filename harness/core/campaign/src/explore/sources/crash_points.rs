@@ -1,4 +1,4 @@
-//! Tests that crash a node at each call on its files in turn.
+//! Tests that crash a node at each file operation in turn.
 //!
 //! Half of them use the workload `set` if the search has it, since no later write hides a loss there. The others do not,
 //! since that workload makes no garbage, and so no calls that remove any.
@@ -126,7 +126,7 @@ impl Source for CrashPoints {
         } else if space.world.can_record_files() {
             let why = match space.crashes_at_calls().is_empty() {
                 true => "they need the fault `kill` or `power` without a target",
-                false => "no call on files was seen twice; on real processes, seeing them needs FUSE",
+                false => "no file operation was seen twice; on real processes, seeing them needs FUSE",
             };
             reports.left_out.push(LeftOut { what: vec!["crash points".to_owned()], why: why.to_owned() });
         }

@@ -1,4 +1,4 @@
-//! Tests that crash a node at each call on its files during its very first start.
+//! Tests that crash a node at each file operation during its very first start.
 //!
 //! A server that creates its files in several steps may afterwards refuse what it has left half done. A script begins only
 //! when its cluster is ready, so these tests first wipe all nodes, and their clients wait for that.

@@ -40,13 +40,13 @@ pub enum SourceName {
     Outages,
     /// The scripts of plain situations that every cluster meets, and those of --drill
     Drills,
-    /// A crash at every call on files in turn
+    /// A crash at every file operation in turn
     CrashPoints,
     /// Each feature, such as leases or watches, once under the plainest faults
     Workloads,
     /// A bad network throughout a run, and one outage after another
     Storms,
-    /// A crash at every call on files of the very first start
+    /// A crash at every file operation of the very first start
     FirstStarts,
     /// The loss, delay and repetition of every type of messages in turn
     Messages,

@@ -31,7 +31,7 @@ const CALLS: [FileCall; 2] = [FileCall::Fsync, FileCall::Write];
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const LOOKS: usize = 100;
 
-/// One call on a file is held on each of these nodes.
+/// One file operation is held on each of these nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StallFault(pub Targets);
@@ -42,7 +42,7 @@ impl Definition for StallFault {
         must_be_named: true,
         preparation: Some(Preparation::DiskLayer),
         missing: || doctor::missing(doctor::fuse),
-        ..About::new(FAULT, "Hold one call on a file", (150, 120, 200))
+        ..About::new(FAULT, "Hold one file operation", (150, 120, 200))
     };
 
     type Target = Targets;

@@ -1,6 +1,6 @@
 //! Tries every [point] in turn, and keeps the account of that.
 //!
-//! A search of programs has time for only a few hundred faults, so it cannot leave to chance that each call on files and
+//! A search of programs has time for only a few hundred faults, so it cannot leave to chance that each file operation and
 //! each type of messages gets one.
 //!
 //! Names of files count as one if they differ only in a number or a UUID. So do random names that begin with `tmp` or

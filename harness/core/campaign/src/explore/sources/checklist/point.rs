@@ -1,4 +1,4 @@
-//! The faults that a search tries one by one: a crash at a call on files, and the mistreatment of a type of messages.
+//! The faults that a search tries one by one: a crash at a file operation, and the mistreatment of a type of messages.
 
 use std::fmt;
 use std::time::Duration;
