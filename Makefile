@@ -5,7 +5,7 @@
 #                  make test GRUDGE_REQUIRE= installs only the runner, skips the tests that lack something, and lists them
 # make lint        rustfmt, clippy, rustdoc, ruff and mypy
 # make test-long   the same tests with many more seeds, and those that run other people's systems again and again.
-#                  It runs in 16 parts, and goes on where it has stopped; PART='1 2' runs only these
+#                  It runs in parts, and goes on where it has stopped: 1 to 16, example and other-suites. PART='1 2' runs only these
 # make other-suites   the tests of CPython, Go and libuv, on Linux and in the simulation: an hour, and a part of test-long.
 #                  UNITS=usual for those about the operating system, and LTP=FOLDER adds an installation of the Linux Test
 #                  Project. It writes docs/sim-conformance.md
@@ -224,7 +224,8 @@ test-long: export GRUDGE_LONG := 1
 test-long: SETTINGS := --config .config/test-long.toml
 test: RUN := cargo nextest run $(TESTS)
 test-long: RUN := .ci/in-parts target/test-long 16 $(PART) -- $(TESTS) $(SETTINGS) --profile long --run-ignored all
-test-long: $(if $(GRUDGE_REQUIRE),test-long-setup example other-suites)
+test-long: export TARGETS := $(if $(GRUDGE_REQUIRE),example other-suites)
+test-long: $(if $(GRUDGE_REQUIRE),test-long-setup)
 test test-long: nextest $(if $(GRUDGE_REQUIRE),test-setup)
 	@rm -f "$$GRUDGE_SKIPPED"
 	trap 'sort -u "$$GRUDGE_SKIPPED" 2>/dev/null || true' EXIT; $(RUN)

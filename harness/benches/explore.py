@@ -260,18 +260,6 @@ def print_summary(outcomes: dict[Campaign, Outcome]) -> None:
     print(f"| {len(found)} of {len(outcomes)} | {', '.join(missed) or 'none'} | {times} |")
 
 
-def print_explored_rows(outcomes: dict[Campaign, Outcome], seed: int, budget: int) -> None:
-    """Prints the campaigns of one seed as the table of `harness/suites/museum.toml`, from which the page gets them."""
-    seconds = {campaign.row: outcome.seconds for campaign, outcome in outcomes.items() if campaign.seed == seed}
-    missed = [row for row, took in seconds.items() if took is None]
-
-    print(f"\n[museum.explored]\nminutes = {math.ceil(budget / 60)}\nmissed = {json.dumps(missed)}")
-    print("\n[museum.explored.found]")
-    for row, took in seconds.items():
-        if took is not None:
-            print(f"{row} = {took:.0f}")
-
-
 def take_core(free: queue.SimpleQueue[int]) -> None:
     """Binds this thread and its searches to a core. Their time then bounds the processor time of all their nodes."""
     os.sched_setaffinity(0, {free.get_nowait()})
@@ -332,9 +320,6 @@ def main() -> None:
         print_summary(outcomes)
     else:
         print_table(rows, columns, outcomes)
-
-    if options.mode == "museum":
-        print_explored_rows(outcomes, options.first_seed, budget)
 
 
 if __name__ == "__main__":

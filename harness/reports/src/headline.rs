@@ -97,6 +97,11 @@ impl Results {
         self.crash().map(|crash| crash.node).or_else(|| self.last_event()?.node.as_deref())
     }
 
+    /// Returns the node that has crashed, whether or not that decides the verdict.
+    pub fn crashed_node(&self) -> Option<&str> {
+        self.any_crash().map(|crash| crash.node)
+    }
+
     /// Returns the reason of a crash, whether or not that decides the verdict.
     pub fn crash_reason(&self) -> Option<&str> {
         self.crash_record()?.verdict.reason().map(first_line)

@@ -24,15 +24,28 @@ pub struct Evidence {
 impl Evidence {
     /// Reads it from the text of the file. Earlier releases have written none.
     pub fn read(text: &str) -> Option<Evidence> {
-        let comment = |opening: &str| text.lines().find_map(|line| line.strip_prefix("# ")?.strip_prefix(opening));
-
-        let (failed, rest) = comment(FAILED_IN)?.split_once(" of ")?;
+        let (failed, rest) = comment(text, FAILED_IN)?.split_once(" of ")?;
         let runs = rest.split(' ').next()?;
 
         Some(Evidence {
             tries: Tries { failed: failed.parse().ok()?, runs: runs.parse().ok()? },
-            is_simulated: comment(RUN_IT)?.contains(" sim "),
+            is_simulated: is_simulated(text),
             is_overstated: rest.contains(CHOSEN_BY_THEM),
         })
     }
+}
+
+/// Returns true if the file with this text says that it has failed in simulation.
+pub fn is_simulated(text: &str) -> bool {
+    comment(text, RUN_IT).is_some_and(|command| command.contains(" sim "))
+}
+
+/// Returns true if it says that those were simulated programs.
+pub fn is_of_programs(text: &str) -> bool {
+    comment(text, RUN_IT).is_some_and(|command| command.contains(" --programs "))
+}
+
+/// Returns the rest of the first comment that begins like this.
+fn comment<'t>(text: &'t str, opening: &str) -> Option<&'t str> {
+    text.lines().find_map(|line| line.strip_prefix("# ")?.strip_prefix(opening))
 }

@@ -3,6 +3,8 @@
 
 #[path = "../support/binary.rs"]
 mod binary;
+#[path = "../support/shown_output.rs"]
+mod shown_output;
 
 mod applications;
 mod architecture;

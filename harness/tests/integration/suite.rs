@@ -208,3 +208,20 @@ fn a_simulated_suite_takes_all_faults_of_its_own_world_for_a_test_file() {
     let output = binary::command(folder.path(), "suite s.toml --sim --list").output().expect("it runs");
     assert!(output.status.success(), "{}", printed(&output));
 }
+
+#[test]
+fn an_exact_test_repeats_the_failure_of_its_file() {
+    let Some(_turn) = turn("suite") else { return };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let file = folder.path().join("regressions.toml");
+    let small = format!("{}/planted/zab-snap-memory/test.toml", env!("CARGO_MANIFEST_DIR"));
+
+    fs::write(&file, format!("[[test]]\nfile = '{small}'\nexact = true\n")).expect("a file");
+    let output = grudge(&["suite", path(&file), "--store", path(folder.path())]);
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
+    assert!(text(&output.stdout).contains("grudge sim "), "{}", printed(&output));
+
+    fs::write(&file, format!("[[test]]\nfile = '{small}'\n")).expect("a file");
+    let output = grudge(&["suite", path(&file), "--list"]);
+    assert!(text(&output.stderr).contains("`exact = true`"), "{}", printed(&output));
+}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::fmt::serde::unsigned_duration::friendly::compact;
+use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::net::TcpStream;
@@ -38,15 +39,20 @@ pub struct Leader {
     /// The request's port (default `client-port`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// Instead of `request`: a command that prints the answer.
+    /// Instead of `request`: a command that prints the answer. It runs beside Grudge, not on the node.
     ///
-    /// It runs on this machine. `{ip}` is the node's address and `{id}` its number:
+    /// `{ip}` is the node's address and `{id}` its number:
     /// `["kvctl", "--host", "{ip}", "role"]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
     /// A JSON pointer to what is compared (default: the whole answer).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub pointer: String,
+    /// A regular expression that takes a part of the answer: `'^\w+'` takes `leader` out of `leader 7`.
+    ///
+    /// The part is its first group, or its whole match if it has no group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
     /// `true` compares the status code instead of the body.
     ///
     /// An example is `is = 200` with `follows = 503`.
@@ -89,6 +95,10 @@ impl Leader {
             return Err(format!("`timeout` of `leader` must be above 0 and at most {MAX_TIMEOUT:?}"));
         }
 
+        if let Some(Err(error)) = self.part.as_deref().map(Regex::new) {
+            return Err(format!("`part` of `leader` is no regular expression: {error}"));
+        }
+
         self.call().iter().try_for_each(Call::check_request).map_err(|error| format!("leader: {error}"))?;
         check_pointer(&self.pointer)
     }
@@ -121,7 +131,7 @@ impl Leader {
 
     /// Compares an answer with `is` and `follows`, in which `fill` substitutes the placeholders.
     fn role(&self, answer: &[u8], fill: &dyn Fn(&str) -> String) -> Role {
-        let actual = found(answer, &self.pointer);
+        let actual = found(answer, &self.pointer).and_then(|whole| self.part_of(whole));
         let is = |value: &Value| match value {
             Value::String(text) => actual.as_ref().is_some_and(|actual| same(actual, &fill(text).into())),
             value => actual.as_ref().is_some_and(|actual| same(actual, value)),
@@ -132,6 +142,15 @@ impl Leader {
             Some(follows) if !is(follows) => Role::Looking,
             _ => Role::Follower,
         }
+    }
+
+    /// Returns what `part` takes of an answer; none if it does not match.
+    fn part_of(&self, answer: Value) -> Option<Value> {
+        let Some(pattern) = &self.part else { return Some(answer) };
+        let text = answer.as_str().map_or_else(|| answer.to_string(), str::to_owned);
+
+        let groups = Regex::new(pattern).ok()?.captures(&text)?;
+        Some(groups.get(1).or(groups.get(0))?.as_str().into())
     }
 }
 

@@ -198,3 +198,10 @@ fn the_records_of_a_lock_need_no_member_for_values() {
     let mapping = json!({ "empty-is-unlogged": true, "columns": { "value": "body" } });
     assert_says(&mapped(&[&file], mapping, 0), "invalid", "");
 }
+
+#[test]
+fn times_may_have_a_format_of_their_own() {
+    let log = "at,status,method,path,body\n1.2.2026 10:00:00,200,PUT,/a,x\n31.1.2026 10:00:00,404,GET,/a,\n";
+    assert_says(&mapped(&[log], web(&json!({})), 0), "refused", "time-format");
+    assert_says(&mapped(&[log], web(&json!({ "time-format": "%d.%m.%Y %H:%M:%S" })), 0), "valid", "");
+}

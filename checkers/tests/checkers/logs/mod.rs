@@ -57,6 +57,25 @@ fn verdict(log: &str, model: &str, skew: u64) -> &'static str {
 }
 
 #[test]
+fn a_token_may_be_that_of_an_acquire_without_an_answer() {
+    let expiry = "server,ok,release,a,7,20,21\n";
+    let of_locks = |rows: &str| of_keys(&format!("ann,ok,acquire,a,1,0,1\n{rows}"), "fenced-mutex");
+
+    assert_says(&of_locks(&format!("bob,info,acquire,a,,10,11\n{expiry}")), "valid", "without an answer");
+    assert_says(&of_locks(&format!("bob,info,acquire,a,,30,31\n{expiry}")), "invalid", "7");
+    assert_says(&of_locks(&format!("bob,info,acquire,b,,10,11\n{expiry}")), "invalid", "7");
+
+    let outdated = "eve,ok,acquire,a,8,30,31\nann,ok,prove,a,1,40,41\n";
+    assert_says(&of_locks(&format!("bob,info,acquire,a,,10,11\n{expiry}{outdated}")), "invalid", "token 1");
+}
+
+#[test]
+fn a_value_that_is_read_before_it_is_written_may_have_been_there_at_first() {
+    let said = of_rows("ann,ok,read,7,0,1\nbob,ok,write,7,10,11\n", None, 0);
+    assert_says(&said, "invalid", "--unknown-initial");
+}
+
+#[test]
 fn a_counterexample_names_clients_and_lines() {
     let files = [format!("{HEADER}ann,ok,write,1,0,10\n"), format!("{HEADER}\nbob,ok,read,,40,50\n")];
     let said = said(&judge(&[&files[0], &files[1]], &request(None, 0)));

@@ -8,6 +8,7 @@ use grudge_campaign::explain::{self, Inquiry, Progress};
 use grudge_campaign::replay::open_run;
 use grudge_campaign::symptom::Symptom;
 use grudge_lab::{Budget, Folders, Lab};
+use grudge_reports::explanation::Needs;
 use grudge_reports::{Results, terminal};
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
@@ -108,6 +109,9 @@ pub(super) fn run(args: &ExplainArgs) -> Result<Exit, Failure> {
             }
 
             terminal::print(&format!("report: {}\n", store::relative(&folder.html())));
+            if explanation.needs().is_some_and(Needs::has_undecided_part) {
+                terminal::print_status("A longer --budget may decide the parts that are still open.\n");
+            }
             super::next_step::suggest_bug_report(folder.path());
         }
     }

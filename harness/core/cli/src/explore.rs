@@ -226,7 +226,7 @@ fn show(status: &StatusLine, progress: &Progress<'_>) {
         Progress::Searching { runs, sites, findings } => status.set_step(format!(
             "{}, {}, {}",
             counted(*runs, "run"),
-            counted(*sites, "site"),
+            counted(*sites, "coverage point"),
             counted(*findings, "finding")
         )),
         Progress::Found { symptom, workload } => {

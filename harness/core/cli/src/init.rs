@@ -18,6 +18,7 @@ use grudge_checkers::verdict::Verdict;
 use grudge_lab::{Lab, Trial};
 use grudge_reports::{Operations, Results, terminal};
 use grudge_run::programs;
+use grudge_testbed::cluster::tail::last_lines;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
 use grudge_testbed::console::names::{capitalized, quoted};
@@ -203,9 +204,12 @@ fn write(args: &InitArgs, file: &Path) -> Result<(), Failure> {
 }
 
 fn for_trial(system: &System) -> SystemRef {
-    // A time limit that the file has raised stays.
-    let patience = if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience };
-    SystemRef::Described(Box::new(System { patience, ..system.clone() }))
+    SystemRef::Described(Box::new(System { patience: patience_in_trial(system), ..system.clone() }))
+}
+
+/// A time limit that the file has raised stays.
+fn patience_in_trial(system: &System) -> Duration {
+    if system.has_default_patience() { TRIAL_PATIENCE } else { system.patience }
 }
 
 /// The last trial of a system.
@@ -217,7 +221,8 @@ struct Tried {
 
 /// Runs a short test without faults, and others if the system may only have been too slow for it.
 fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
-    let _status = StatusLine::new("trying the system without faults");
+    let patience = patience_in_trial(system).as_secs();
+    let _status = StatusLine::new(&format!("trying the system without faults; a node may take {patience} s to start"));
 
     let usual = TestSpec::usual(for_trial(system), None, fresh_seed(), BackendKind::Processes);
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual.clone() };
@@ -288,6 +293,7 @@ fn try_simulation(trial: &TestSpec, store: &Path, name: &str) -> String {
 
 /// Says whether the system works, and otherwise what is most likely wrong.
 fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &Path) -> (Exit, String) {
+    let crash = results.crashed_node().map(|node| log_of_crash(system, &run.join("nodes").join(node).join("log")));
     let samples = errors_to_show(results, run);
     let errors = advice::on_errors(system, &samples);
 
@@ -300,6 +306,12 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
 
     if !refused.is_empty() {
         refused.push(outcome(results));
+
+        // What the clients have met is then only a consequence.
+        if let Some(crash) = crash {
+            return (Exit::Unknown, refused.join("\n") + "\n" + &crash);
+        }
+
         refused.extend(errors);
         refused.push(match system.http.is_some() {
             true => "The table [http] must have the requests of your server, and its answer for a missing key.".into(),
@@ -321,7 +333,7 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
         results.total().ok,
         results.spec.nodes_and_clients()
     );
-    let errors: String = errors.iter().map(|line| format!("\n{line}")).collect();
+    let errors: String = crash.iter().chain(&errors).map(|line| format!("\n{line}")).collect();
     let hint = match results.verdict {
         Verdict::Valid => return (Exit::Valid, served + &errors),
         _ if samples.iter().any(|sample| advice::follower_entry(sample).is_some()) => "",
@@ -337,6 +349,12 @@ fn judge(system: &System, results: &Results, slowness: Option<Slowness>, run: &P
         Exit::from(&results.verdict),
         format!("{served}\nBut the trial is {}. {}{hint}{errors}", results.verdict.name(), outcome(results)),
     )
+}
+
+/// Quotes the log of a node that has crashed without any fault.
+fn log_of_crash(system: &System, log: &Path) -> String {
+    let lines: String = last_lines(log, &system.log_mask()).iter().map(|line| format!("\n  {line}")).collect();
+    format!("The log of the node that has crashed is {}. It ends with:{lines}", log.display())
 }
 
 /// Returns the headline of a trial, or else the reason why its checks had nothing to go by.

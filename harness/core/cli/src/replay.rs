@@ -94,7 +94,9 @@ pub(super) fn run(args: &ReplayArgs) -> Result<Exit, Failure> {
     let json = || json::pretty(&replayed).context("cannot write the result as JSON");
     terminal::print(&if args.json { json()? + "\n" } else { terminal::escaped(&summary(&replayed)) });
     if !args.json && !args.bisect && recorded.signature.is_invalid() {
-        match replayed.tries.iter().find(|one| one.came_back) {
+        // One defect may show as another anomaly each time.
+        let other_failure = || replayed.tries.iter().find(|one| Exit::from(&one.verdict) == Exit::Invalid);
+        match replayed.tries.iter().find(|one| one.came_back).or_else(other_failure) {
             Some(failed) => next_step::after_failure(&failed.run),
             None => next_step::suggest_option("unless the defect was fixed, try more often", "a higher --tries"),
         }
@@ -183,6 +185,11 @@ fn summary(replayed: &ReplaySummary) -> String {
 
     let ReplaySummary { recorded, came_back, tries, .. } = replayed;
     let _ = writeln!(text, "recorded verdict: {recorded}; reproduced in {came_back} of {} tries", tries.len());
+
+    let others = tries.iter().filter(|one| !one.came_back && Exit::from(&one.verdict) == Exit::Invalid).count();
+    if others > 0 {
+        let _ = writeln!(text, "invalid in another way, which the same defect may cause: {others} of {}", tries.len());
+    }
     text
 }
 

@@ -219,7 +219,7 @@ fn comparison(run: &FailedRun, small: &TestSpec) -> String {
 
 /// Shrinks a run, and prints statistics of the search.
 fn smallest(mut shrinker: Shrinker, original: &Original<'_>) -> Result<Option<ShrunkTest>, Failure> {
-    let status = StatusLine::new("shrinking: reproducing the failure");
+    let status = StatusLine::new("shrinking: repeating the run until it fails again");
     let end = shrinker.search(original, &|spec| status.set_step(format!("shrinking: {}", size(spec))))?;
     status.above(|| terminal::print_status(&format!("{}{}\n", end.tried, advice(&end))));
 

@@ -133,7 +133,7 @@ pub(super) fn run(args: &SuiteArgs) -> Result<Exit, Failure> {
     let folder = report::folder(&args.output.store, &suite.name, started)?;
     terminal::print_status(&format!("{}: {}, seed {}\n", suite.name, counted(tests.len(), "test"), suite.seed));
 
-    let rows = perform(args, world, &suite, &tests, &folder)?;
+    let rows = perform(args, &suite, &tests, &folder)?;
     let mut checksums = Checksums::default();
     let rows = rows.into_iter().zip(&tests);
     let rows = rows.map(|(row, test)| row.with_run(&folder, test).with_checksum(test, &mut checksums)).collect();
@@ -197,13 +197,7 @@ struct Progress {
 }
 
 /// Runs the tests. A test process is killed when the thread that started it ends, so that thread waits for it.
-fn perform(
-    args: &SuiteArgs,
-    world: World,
-    suite: &Suite,
-    tests: &[SuiteTest],
-    folder: &Path,
-) -> Result<Vec<TestRow>, Failure> {
+fn perform(args: &SuiteArgs, suite: &Suite, tests: &[SuiteTest], folder: &Path) -> Result<Vec<TestRow>, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.context("cannot start threads: is there a limit on processes (ulimit -u)?")?;
     let runner = SuiteRunner { jobs: args.jobs.get(), budget: args.budget.map(spec::to_std).or(suite.budget) };
@@ -229,13 +223,13 @@ fn perform(
             show(running);
         }
         let store = folder.join(&test.name);
-        let mut lab = Lab::new(world, Some(1), Folders::Lasting(store.clone()));
+        let mut lab = Lab::new(test.world, Some(1), Folders::Lasting(store.clone()));
         let outcome = child::run_in(&mut lab, test, suite.when_missing, &store, &stop);
         child::remove_data(test, &outcome, &store);
         outcome
     };
 
-    runner.run_by(tests, |test| test.time_needed(world.cost()), &stop, run_one, on_end)
+    runner.run_by(tests, |test| test.time_needed(test.world.cost()), &stop, run_one, on_end)
 }
 
 #[cfg(test)]

@@ -22,12 +22,19 @@ const COST_OF_REAL_PROCESSES: Cost =
     Cost { start: Duration::from_secs(5), second: Duration::from_secs(1), operation: Duration::ZERO };
 
 /// The world in which a lab runs tests. It can be asked before there is a lab, but not which one it is.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct World(BackendKind);
 
 impl From<BackendKind> for World {
     fn from(backend: BackendKind) -> World {
         World(backend)
+    }
+}
+
+impl World {
+    /// Returns the one in which `grudge sim` runs a test, with or without `--programs`.
+    pub fn simulating(spec: &TestSpec, as_programs: bool) -> World {
+        World(if as_programs { BackendKind::Programs } else { sim::backend_for(spec) })
     }
 }
 

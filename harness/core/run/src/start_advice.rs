@@ -86,7 +86,9 @@ fn misses_file(error: &ClusterError) -> bool {
 fn on_leader(leader: &Leader) -> String {
     let place = match leader.pointer.as_str() {
         _ if leader.by_status => " as its status".to_owned(),
-        "" => " as its whole answer (`pointer = \"/role\"` selects a part of JSON)".to_owned(),
+        "" if let Some(part) = &leader.part => format!(" in the part `{part}`"),
+        "" => " as its whole answer (`pointer = \"/role\"` selects a part of JSON, and `part = '^\\w+'` one of a text)"
+            .to_owned(),
         pointer => format!(" at {pointer}"),
     };
     let others = leader.follows.as_ref().map(|follows| format!(", and the others {follows}")).unwrap_or_default();

@@ -108,6 +108,7 @@ impl ToldFault<'_> {
             _ if span.is_momentary() => String::new(),
             Some(end) if span.ends_with_restart() => format!(" Started again at {end:.3} s."),
             Some(end) => format!(" This ended at {end:.3} s."),
+            None if is_fatal && span.targets().len() > 1 => " Then they were started again.".to_owned(),
             None if is_fatal => " Then it was started again.".to_owned(),
             None => " This lasted until the end.".to_owned(),
         };

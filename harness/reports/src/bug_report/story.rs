@@ -174,7 +174,7 @@ impl Story {
             Process::Client(number) => number >= run.results.spec.concurrency as u64,
             Process::Nemesis => false,
         };
-        if self.detail.is_thorough && told.iter().any(is_renumbered) {
+        if told.iter().any(is_renumbered) {
             self.notes.push("A client gets a new number after each request whose outcome is unknown.".to_owned());
         }
     }

@@ -66,6 +66,11 @@ impl Needs {
         self.left_out.is_empty() && self.parts.iter().all(|need| need.without.runs == 0 && need.others.is_none())
     }
 
+    /// Returns true if some part was not left out often enough to tell whether it is needed.
+    pub fn has_undecided_part(&self) -> bool {
+        self.parts.iter().any(|need| need.without.failed == 0 && need.without.runs < self.whole.runs_beyond_luck())
+    }
+
     /// Returns a line about the whole, and one for each part.
     pub(crate) fn lines(&self) -> Vec<String> {
         let parts = self.parts.iter().map(|need| self.line(need) + &need.caveat());

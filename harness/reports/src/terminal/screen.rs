@@ -11,7 +11,7 @@ use grudge_testbed::console::names::{counted, quoted, shortened};
 use grudge_testbed::console::text::{escaped, plain};
 use grudge_testbed::console::{program, width};
 use grudge_testbed::finding::CheckId;
-use grudge_testbed::store::lanes::{self, LaneKind};
+use grudge_testbed::store::lanes::{self, LaneEvent, LaneKind};
 use grudge_testbed::store::{self, LANES};
 use grudge_workloads::check::Warning;
 use owo_colors::OwoColorize;
@@ -21,6 +21,7 @@ use super::{colored, heading};
 use crate::bug_report::Account;
 use crate::headline::from_first_word;
 use crate::lead_up::shown_line;
+use crate::plot::seconds;
 use crate::service_names::ServiceNames;
 use crate::{CheckRecord, Results, first_line, triage};
 
@@ -126,8 +127,9 @@ fn circumstances(results: &Results, record: &CheckRecord, folder: &Path) -> Stri
         for note in plain_notes(record).take(MAX_REMARKS) {
             let _ = writeln!(text, "  {}", remark(note));
         }
-        for (node, line) in last_errors(folder) {
-            let _ = writeln!(text, "  the last error of {}: {line}", names.apply(&node));
+        for (node, LaneEvent { time, text: logged, .. }) in last_errors(folder) {
+            let line = shortened(from_first_word(&shown_line(&logged)), MAX_REMARK_CHARS);
+            let _ = writeln!(text, "  the last error of {}, at {:.1} s: {line}", names.apply(&node), seconds(time));
         }
     }
 
@@ -140,13 +142,12 @@ fn circumstances(results: &Results, record: &CheckRecord, folder: &Path) -> Stri
 
 /// Returns the last alarming log line of the nodes that have complained last. The node that clients call may be healthy,
 /// and wait for one that hangs.
-fn last_errors(folder: &Path) -> BTreeMap<String, String> {
+fn last_errors(folder: &Path) -> BTreeMap<String, LaneEvent> {
     let mut errors = BTreeMap::new();
     for event in lanes::read(&folder.join(LANES)).into_iter().rev() {
         if errors.len() < MAX_REMARKS && event.kind == LaneKind::Log && last_words::is_alarming(&readable(&event.text))
         {
-            let line = shortened(from_first_word(&shown_line(&event.text)), MAX_REMARK_CHARS);
-            errors.entry(event.node).or_insert(line);
+            errors.entry(event.node.clone()).or_insert(event);
         }
     }
     errors
@@ -211,8 +212,10 @@ fn ways_on(results: &Results, folder: &Path) -> String {
     if let Some(lost) = results.lost_write().filter(|_| results.environment.world.is_some()) {
         let milliseconds = (lost.acknowledgement.time - lost.call.time).div_ceil(1_000_000);
         let run = quoted(&store::relative(folder));
-        let command =
-            format!("{} debug {run} --at {} --calls {milliseconds}ms", program::name(), lost.acknowledgement.index);
+        let node =
+            lost.acknowledgement.node.as_ref().map(|node| format!(" --node {}", quoted(node))).unwrap_or_default();
+        let event = lost.acknowledgement.index;
+        let command = format!("{} debug {run} --at {event} --calls {milliseconds}ms{node}", program::name());
         let _ = writeln!(text, "{}", escaped(&width::command("the system calls of that write", &command)));
     }
 

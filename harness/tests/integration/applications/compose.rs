@@ -3,7 +3,8 @@
 use std::process::Command;
 
 use super::Project;
-use crate::binary::is_installed;
+use crate::binary::{FULL_SUMMARY, command, is_installed, printed};
+use crate::shown_output::assert_shown;
 
 const SHORT: &str = "test compose.yaml --faults none --time 1s --seed 1";
 
@@ -128,6 +129,13 @@ fn an_exit_is_a_crash_unless_the_service_has_completed_or_recovers() {
 }
 
 #[test]
+fn init_quotes_the_log_of_a_service_that_crashes() {
+    let worker = "\n  worker: { image: ./redis, command: [sh, -c, 'sleep 1; echo no queue; exit 1'] }";
+    let Some(project) = beside_redis(worker) else { return };
+    project.expect("init compose.yaml", 1, &["nodes/n2/log", "It ends with: no queue"]);
+}
+
+#[test]
 fn a_loss_of_power_spares_what_a_service_has_written_before_it_was_ready() {
     let script = "if test -z $(redis-cli -h db getset installed 1); then echo rule >/data/conf; fi; test -s /data/conf";
     let worker = checking(script, "volumes: [/data], depends_on: { db: { condition: service_healthy } }");
@@ -203,6 +211,9 @@ fn the_shop_loses_a_message_unless_it_has_an_outbox() {
         "test compose.yaml --faults kill:redis --time 4s --fault-gap 1s --fault-hold 2s --concurrency 4 --seed 1";
     let Some(project) = shop("message") else { return };
     project.expect(line, 1, &["never sent to the warehouse"]);
+
+    let report = command(project.folder.path(), "report store/shop-plan/latest").env_remove(FULL_SUMMARY.0).output();
+    assert_shown("shop.md", "message", &printed(&report.expect("it runs")));
 
     project.write(".env", "MISTAKES=");
     project.expect(line, 0, &["orders reach the warehouse: valid"]);

@@ -77,7 +77,7 @@ fn a_proposal_takes_the_finest_time_and_cuts_a_request_line() {
 
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
     let (said, proposal) = refusal.split_once("\n\n").unwrap_or_else(|| panic!("no proposal: {refusal}"));
-    assert!(said.contains("alone is invalid") && proposal.contains("end = \"msec\""), "{refusal}");
+    assert!(said.contains("it shows a violation") && proposal.contains("end = \"msec\""), "{refusal}");
 
     let folder = folder();
     let output = check_piped(&["-", "--mapping", path(&write_file(&folder, "mapping.toml", proposal))], log.as_bytes());
@@ -92,7 +92,7 @@ fn a_proposal_finds_the_results_of_reads_in_a_column_of_any_name() {
 5,6,GET,a,200,,x,r1
 ";
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
-    assert!(refusal.contains("alone is invalid") && refusal.contains("result = \"gelesen\""), "{refusal}");
+    assert!(refusal.contains("it shows a violation") && refusal.contains("result = \"gelesen\""), "{refusal}");
 }
 
 #[test]
@@ -147,4 +147,35 @@ fn a_violation_comes_with_a_doubt_if_a_start_may_be_an_end() {
         let output = check_piped(&["-", "--mapping", path(&mapping)], log.as_bytes());
         assert_eq!((code(&output), text(&output.stdout).contains("name it as `end`")), (1, has_doubt), "{column}");
     }
+}
+
+#[test]
+fn a_violation_that_only_the_start_makes_comes_with_a_warning() {
+    let folder = folder();
+    let mapping =
+        write_file(&folder, "mapping.toml", "columns.start = 'logged'\ntime-unit = 'ms'\nduration-unit = 'ms'");
+
+    for (duration, is_excused) in [(15, true), (2, false)] {
+        let log = format!("logged,duration,type,f,value\n10,1,ok,read,7\n20,{duration},ok,write,7\n");
+        let printed = text(&check_piped(&["-", "--mapping", path(&mapping)], log.as_bytes()).stdout);
+        assert_eq!(printed.contains("it would be valid if `logged` were the end"), is_excused, "{printed}");
+    }
+}
+
+#[test]
+fn a_proposal_finds_times_and_outcomes_by_their_cells_and_names_what_is_left() {
+    let log = "action,seat,result,answered,sent\nset,12A,ok,2026-05-04T08:00:02Z,2026-05-04T08:00:01Z\n\
+               get,12A,ok,2026-05-04T08:00:04Z,2026-05-04T08:00:03Z\n";
+
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    for line in ["start = \"sent\"", "end = \"answered\"", "type = \"result\"", "columns are left: seat."] {
+        assert!(refusal.contains(line), "{refusal}");
+    }
+}
+
+#[test]
+fn a_proposal_does_not_accuse_a_log_that_begins_with_data() {
+    let log = "began,ended,verb,key,status,value\n1,2,GET,a,200,x\n3,4,PUT,a,200,y\n5,6,GET,a,200,y\n";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("with --unknown-initial the file alone is valid"), "{refusal}");
 }

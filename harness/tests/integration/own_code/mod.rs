@@ -3,6 +3,7 @@
 
 mod campaigns;
 mod invariants;
+mod push;
 
 use std::fs;
 
@@ -14,6 +15,7 @@ use grudge::{
 };
 
 use crate::binary::turn;
+use crate::shown_output::assert_shown;
 
 struct Connection(BufReader<TcpStream>);
 
@@ -72,6 +74,7 @@ grudge::main!(
         .workload(PANICKING)
         .fault::<Amnesia>()
         .replica::<invariants::Owned>()
+        .replica::<push::Push>()
 );
 
 /// Tests the server with these faults and the options after them, and hands the run over while its folder exists.
@@ -103,7 +106,7 @@ fn a_correct_server_is_valid_by_its_model() {
 fn a_fault_of_the_program_shows_a_violation() {
     with_run("amnesia", |run| {
         let run = run.expect("it runs");
-        assert!(run.to_string().contains("linearizable dispenser: invalid"), "{run}");
+        assert_shown("rust.md", "tickets", &run.to_string());
         assert!(fs::read_to_string(run.folder.join("history.csv")).expect("its history").contains("signalled"));
     });
 }

@@ -9,6 +9,7 @@
 //! | `toml file=kv.toml` | written to that file, for the commands after it; any language |
 //! | `text output` | printed by the command before it: these lines in this order; a number stands for any number, `…` for any text |
 //! | `text output` after `grudge sim` | the same with exact numbers. With `GRUDGE_REWRITE_DOCS=1`, the test writes them into the page instead |
+//! | `text output=NAME` | compared in the same way by a test that sets up what the command needs, and calls `assert_shown` |
 //! | `rust` | stands in a file that is compiled, which `rust.rs` names |
 //!
 //! Other blocks are only shown. In every Markdown file of the repository, relative links must lead to a file and, after

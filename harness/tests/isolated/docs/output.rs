@@ -1,28 +1,9 @@
-//! Compares the output that a page shows with what its command has printed, and writes it anew.
+//! Writes the output that a page shows anew.
+
+use crate::support::shown_output::{Numbers, matches, without_digits};
 
 /// The least similarity, from 0 to 1, of a printed line that replaces a shown one.
 const MIN_SIMILARITY: f64 = 0.4;
-
-/// How the numbers of an output are compared.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Numbers {
-    Any,
-    Exact,
-}
-
-impl Numbers {
-    /// A seed fixes all numbers of a simulation, so a page shows the true ones.
-    pub fn of(command: &str) -> Numbers {
-        if command.starts_with("grudge sim ") { Numbers::Exact } else { Numbers::Any }
-    }
-}
-
-/// Returns the first shown line that does not occur in the output after those before it.
-pub fn first_missing<'a>(shown: &'a str, output: &str, numbers: Numbers) -> Option<&'a str> {
-    let mut rest = output.lines();
-    let mut shown = shown.lines().filter(|line| !line.trim().is_empty());
-    shown.find(|line| !rest.any(|printed| matches(line, printed, numbers)))
-}
 
 /// Returns the shown lines as they are printed now. Numbers, the details below a result and the rows of a
 /// counterexample may change. Any other change, such as another verdict, is an error with that line.
@@ -73,37 +54,4 @@ fn shortened_like(shown: &str, printed: &str) -> String {
 /// Returns true for a row of the table of a counterexample.
 fn is_event(line: &str) -> bool {
     line.strip_prefix("   ").is_some_and(|row| row.starts_with(|first: char| first.is_ascii_digit()))
-}
-
-/// Returns true if a printed line matches the page's, in which `…` stands for any text.
-fn matches(shown: &str, printed: &str, numbers: Numbers) -> bool {
-    let [shown, printed] = [shown, printed].map(|line| match numbers {
-        Numbers::Any => without_digits(line),
-        Numbers::Exact => line.trim_end().to_owned(),
-    });
-
-    let mut parts = shown.split('…');
-    let first = parts.next().unwrap_or_default();
-    let Some(mut rest) = printed.strip_prefix(first) else { return false };
-    let Some(last) = parts.next_back() else { return rest.is_empty() };
-
-    for part in parts {
-        let Some(at) = rest.find(part) else { return false };
-        rest = &rest[at + part.len()..];
-    }
-    rest.ends_with(last)
-}
-
-/// Replaces each run of digits by `0`, and trims trailing space.
-fn without_digits(line: &str) -> String {
-    let mut text = String::new();
-    for char in line.trim_end().chars() {
-        if !char.is_ascii_digit() {
-            text.push(char);
-        } else if !text.ends_with('0') {
-            text.push('0');
-        }
-    }
-
-    text
 }

@@ -156,6 +156,8 @@ fn steps_of(line: usize, info: &str, text: &str) -> Result<Vec<Step>, String> {
     for word in words {
         match word.split_once('=').unwrap_or((word, "")) {
             ("output", "") => output = true,
+            // Another test compares it.
+            ("output", _) => {}
             ("file", name) if is_inside(name) => file = Some(name.to_owned()),
             ("needs", names) if language == "sh" && !names.is_empty() => {
                 needs = names.split(',').map(str::to_owned).collect();

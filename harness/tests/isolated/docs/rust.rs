@@ -5,12 +5,11 @@ use std::path::Path;
 
 use super::page::Page;
 
-mod own_protocol;
 mod own_test;
 
 /// Each page with the file that has its blocks.
 const COPIES: [(&str, &str); 2] = [
-    ("docs/own-protocol.md", "harness/tests/isolated/docs/rust/own_protocol.rs"),
+    ("docs/own-protocol.md", "harness/tests/integration/own_code/push.rs"),
     ("docs/rust.md", "harness/tests/isolated/docs/rust/own_test.rs"),
 ];
 

@@ -15,9 +15,10 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use super::output::{Numbers, first_missing, rewritten};
+use super::output::rewritten;
 use super::page::{self, Page, Step};
 use crate::support::binary;
+use crate::support::shown_output::{Numbers, first_missing};
 
 /// A command that takes longer fails the page.
 const TIMEOUT: Duration = Duration::from_secs(180);

@@ -16,6 +16,7 @@ use libtest_mimic::Failed;
 use sshd::{Entry, Hosts, black_hole, cluster, files, management, missing};
 
 use crate::runner::{Missing, Test, enter_sandbox};
+use crate::support::shown_output::assert_shown;
 
 pub fn setup() -> Result<(), Missing> {
     match missing() {
@@ -206,6 +207,7 @@ fn doctor() -> Result<(), Failed> {
 
     let headings: Vec<&str> = stdout.lines().filter(|line| ["a", "b"].contains(line)).collect();
     assert_eq!(headings, ["a", "b"], "{stdout}");
+    assert_shown("hosts.md", "doctor", &stdout);
     assert_eq!(stdout.lines().filter(|line| line.starts_with("ok        partitions: ")).count(), 2, "{stdout}");
 
     let Finished { code, stdout, stderr } = grudge(&["doctor", "--json", "--ssh-config", &config, "--hosts", "b"]);
@@ -261,6 +263,7 @@ fn judged() -> Result<(), Failed> {
     let Finished { code, stdout, stderr } =
         ended(test(&config, store.path(), &["--faults", "partition,pause,kill", "--time", "15s"]).output()?);
     assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_shown("hosts.md", "test", &stdout);
 
     let run = store.path().join("store/raft-register/latest");
     let results: serde_json::Value = serde_json::from_str(&fs::read_to_string(run.join("results.json"))?)?;

@@ -5,5 +5,7 @@ pub mod binary;
 pub mod fixture;
 pub mod forbid;
 pub mod namespace;
+#[path = "../../support/shown_output.rs"]
+pub mod shown_output;
 #[path = "../../support/standin.rs"]
 pub mod standin;

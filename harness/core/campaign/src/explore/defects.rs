@@ -82,7 +82,6 @@ pub(super) struct SmallTest {
     #[serde(skip_serializing_if = "Option::is_none")]
     real_tries: Option<Tries>,
     /// Set if the shrinking has ended before it had tried all its candidates.
-    #[serde(skip)]
     pub(super) is_out_of_time: bool,
     pub(super) explanation: Option<Explanation>,
     #[serde(skip)]

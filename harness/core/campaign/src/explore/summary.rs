@@ -8,7 +8,7 @@ use grudge_run::runner::caveats::NO_FAILOVER;
 use grudge_testbed::console::names::{counted, quoted};
 use grudge_testbed::console::{program, width};
 use grudge_testbed::nemesis::{Repeat, Step};
-use grudge_testbed::spec::TestSpec;
+use grudge_testbed::spec::{self, TestSpec};
 use grudge_testbed::store::SEARCH_RESULTS;
 
 use super::coverage::Outlook;
@@ -154,7 +154,7 @@ impl SearchReport {
 
         let points = curve[curve.len().saturating_sub(MAX_POINTS)..].iter();
         let points: Vec<String> = points.map(|point| format!("{} after {}", point.sites, point.runs)).collect();
-        let mut lines = vec![format!("sites reached, by runs: {}", points.join(", "))];
+        let mut lines = vec![format!("coverage points reached, by runs: {}", points.join(", "))];
         if self.defects.is_empty() && self.outlook.is_still_growing() {
             lines.push(
                 "  that is still growing, so the search has seen only a part; give it a longer --budget".to_owned(),
@@ -263,7 +263,7 @@ pub(super) fn outline(spec: &TestSpec, reliability: Reliability, tries: Tries, r
 
     let mut lines = vec![format!("{}, {}, {:#}; {reliability}", spec.workload, spec.nodes_and_clients(), spec.time)];
     lines.extend(spec.parameters.iter().map(|(name, value)| format!("with {name}={value}")));
-    lines.extend(spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step)));
+    lines.extend(spec.script.iter().enumerate().map(|(index, step)| step_line(index + 1, step, spec)));
 
     if let Some(Repeat::Group { times, .. }) = spec.script.last().and_then(|step| step.repeat) {
         lines.push(format!("all of that {times} times"));
@@ -274,13 +274,17 @@ pub(super) fn outline(spec: &TestSpec, reliability: Reliability, tries: Tries, r
 /// Says whether a test of simulated programs has also failed on real processes.
 pub(super) fn confirmation(tries: Tries) -> String {
     match tries.failed {
-        0 => format!("not confirmed on real processes, whose timing differs: it has failed in {tries} runs"),
+        0 => format!(
+            "not confirmed on real processes, which does not rule it out: it has failed in this way in {tries} runs"
+        ),
         _ => format!("confirmed on real processes: it has failed in {tries} runs"),
     }
 }
 
-fn step_line(number: usize, step: &Step) -> String {
-    let limit = if step.until.is_some() { "at most " } else { "" };
+fn step_line(number: usize, step: &Step, spec: &TestSpec) -> String {
+    // A fault that is longer than the whole test ends with it.
+    let may_end_early = step.until.is_some() || step.hold > Some(spec::to_std(spec.time));
+    let limit = if may_end_early { "at most " } else { "" };
     let hold = step.hold.map(|hold| format!(", for {limit}{:.3} s", hold.as_secs_f64()));
     format!("{number}. {step}{}", hold.unwrap_or_default())
 }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::interrupt;
+use grudge_testbed::console::names::counted;
 use grudge_testbed::nemesis::Schedule;
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
@@ -174,14 +175,14 @@ impl fmt::Display for SearchStats {
         let SearchStats { failed, discounted, passed, refused, refusal } = self;
         let all = failed + discounted + passed + refused;
 
-        write!(f, "{all} candidates tried: {failed} still failed, ")?;
+        write!(f, "{} tried: {failed} still failed in the same way, ", counted(all, "test"))?;
         if *discounted > 0 {
             write!(f, "{discounted} failed but left another check unknown or ran over their time, ")?;
         }
-        write!(f, "{passed} no longer failed, {refused} refused")?;
+        write!(f, "{passed} did not")?;
 
         match refusal {
-            Some(refusal) => write!(f, " (the first: {refusal})"),
+            Some(refusal) => write!(f, ", {refused} could not be run (the first: {refusal})"),
             None => Ok(()),
         }
     }

@@ -28,6 +28,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use grudge_lab::World;
+use grudge_reports::small_test;
 use grudge_testbed::console::exit::Failure;
 use grudge_testbed::console::names::quoted;
 use grudge_testbed::nemesis::FaultSet;
@@ -188,6 +189,9 @@ struct Single {
     faults: Option<Faults>,
     /// Replaces the suite's `seeds`.
     seeds: Option<SeedSetting>,
+    /// `true` runs the `file` in simulation and with its own seed, so that it repeats the failure from which it was made.
+    #[serde(default)]
+    exact: bool,
     /// Options that override the suite's.
     #[serde(default)]
     set: Overrides,
@@ -318,6 +322,7 @@ struct Draft {
     name: String,
     from: TestSource,
     spec: TestSpec,
+    world: World,
     expect: Expect,
     fault_set: Option<String>,
     museum: Option<MuseumRun>,
@@ -372,7 +377,9 @@ impl Reader<'_> {
 
                     let (from, spec) = match faults_from {
                         FaultSource::Faults(menu) => self.default_test(system, workload, menu, set)?,
-                        FaultSource::Script(file) => self.scripted_test(file, Some(system), Some(workload), set)?,
+                        FaultSource::Script(file) => {
+                            self.scripted_test(self.world, file, Some(system), Some(workload), set)?
+                        }
                     };
 
                     // The name has only the parts that distinguish it.
@@ -381,10 +388,9 @@ impl Reader<'_> {
                         _ => format!("{}-{}", spec.name(), slug(&text)),
                     };
                     let fault_set = if let FaultSource::Faults(faults) = faults_from { faults.as_set() } else { None };
-                    self.add_test(
-                        Draft { name, from, spec, expect: expect.clone(), fault_set, museum: None },
-                        seeds.as_ref(),
-                    )?;
+                    let world = self.world;
+                    let draft = Draft { name, from, spec, world, expect: expect.clone(), fault_set, museum: None };
+                    self.add_test(draft, seeds.as_ref())?;
                 }
             }
         }
@@ -398,12 +404,13 @@ impl Reader<'_> {
 
     /// Adds the tests of a `[[test]]`, one for each of its seeds.
     fn single(&mut self, single: &Single) -> Result<(), String> {
-        let Single { name, file, system, workload, faults, seeds, set, expect } = single;
+        let Single { name, file, system, workload, faults, seeds, exact, set, expect } = single;
+        let world = self.world_of(single)?;
         let (default_name, from, spec) = match (file, system) {
             (Some(_), _) if faults.is_some() => return Err(OWN_FAULTS.to_owned()),
 
             (Some(file), system) => {
-                let (from, spec) = self.scripted_test(file, system.as_deref(), workload.as_deref(), set)?;
+                let (from, spec) = self.scripted_test(world, file, system.as_deref(), workload.as_deref(), set)?;
                 (stem(file), from, spec)
             }
 
@@ -421,7 +428,39 @@ impl Reader<'_> {
 
         let name = name.as_deref().map_or(default_name, slug);
         let fault_set = faults.clone().unwrap_or_else(Faults::usual).as_set().filter(|_| file.is_none());
-        self.add_test(Draft { name, from, spec, expect: expect.clone(), fault_set, museum: None }, seeds.as_ref())
+        let own_seed = exact.then(|| SeedSetting::These(vec![spec.seed]));
+
+        let draft = Draft { name, from, spec, world, expect: expect.clone(), fault_set, museum: None };
+        self.add_test(draft, own_seed.as_ref().or(seeds.as_ref()))
+    }
+
+    /// Returns the world of a `[[test]]`: that of the suite, unless it repeats a simulation.
+    fn world_of(&self, single: &Single) -> Result<World, String> {
+        let path = single.file.as_ref().map(|file| self.folder.join(file));
+        let text = path.as_ref().and_then(|path| fs::read_to_string(path).ok()).unwrap_or_default();
+
+        if !single.exact {
+            let is_repeated = |other: &Spanned<Single>| other.get_ref().exact && other.get_ref().file == single.file;
+            let is_left_to_chance = single.seeds.is_none() && !self.file.test.iter().any(is_repeated);
+            if let Some(path) = path.filter(|_| is_left_to_chance && small_test::is_simulated(&text)) {
+                tracing::warn!(
+                    "{} has failed in simulation with its own seed, and may pass with others although its defect is \
+                     there; `exact = true` in its [[test]] repeats that run",
+                    path.display()
+                );
+            }
+            return Ok(self.world);
+        }
+
+        let changes_test = single.system.is_some() || single.workload.is_some() || single.seeds.is_some();
+        let Some(path) = path.filter(|_| !changes_test) else {
+            return Err(
+                "`exact` needs a `file`, and cannot be combined with `system`, `workload` or `seeds`".to_owned()
+            );
+        };
+
+        let test = TestFile::read(&path).map_err(|error| error.to_string())?;
+        Ok(World::simulating(&test.spec, small_test::is_of_programs(&text)))
     }
 
     /// Adds the runs of each row of a `[museum]`, and those of its control.
@@ -464,6 +503,7 @@ impl Reader<'_> {
                 name: format!("{}-{word}", slug(&exhibit.name)),
                 from: TestSource::Row { command: exhibit.command_of(role) },
                 spec,
+                world: self.world,
                 expect,
                 fault_set: None,
                 museum: Some(MuseumRun::new(&exhibit.name, role)),
@@ -499,6 +539,7 @@ impl Reader<'_> {
     /// system and workload if given.
     fn scripted_test(
         &self,
+        world: World,
         file: &Path,
         system: Option<&str>,
         workload: Option<&str>,
@@ -521,7 +562,7 @@ impl Reader<'_> {
             test.spec = test.spec.with_system(system_ref);
             another = Some(path);
         }
-        test.choose_faults(self.world.backend());
+        test.choose_faults(world.backend());
 
         let mut spec = test.spec;
         if let Some(workload) = workload {
@@ -541,11 +582,11 @@ impl Reader<'_> {
 
     /// Checks that a test is valid and supported, and adds it once per seed.
     fn add_test(&mut self, draft: Draft, seeds: Option<&SeedSetting>) -> Result<(), String> {
-        let Draft { name, from, spec, expect, fault_set, museum } = draft;
+        let Draft { name, from, spec, world, expect, fault_set, museum } = draft;
         let sentence = |error: Failure| format!("{name}: {error}");
         spec.check().map_err(sentence)?;
-        let workload = self.world.workload(&spec).map_err(sentence)?;
-        self.world.check(&spec).map_err(sentence)?;
+        let workload = world.workload(&spec).map_err(sentence)?;
+        world.check(&spec).map_err(sentence)?;
 
         let check = |finding: &_| spec.check_finding(finding, &workload);
         expect.check_names(&check).map_err(|why| format!("{name}: expected finding {why}"))?;
@@ -565,9 +606,10 @@ impl Reader<'_> {
             let spec = TestSpec { seed, ..spec.clone() };
             spec.check().map_err(|error| format!("{name}: {error}"))?;
             self.tests.push(SuiteTest {
-                again: reproduce::command(self.world.command(), &from, &spec),
+                again: reproduce::command(world.command(), &from, &spec),
                 name,
                 spec,
+                world,
                 expect: expect.clone(),
                 in_atlas,
                 fault_set: fault_set.clone(),

@@ -50,6 +50,8 @@ pub struct SuiteTest {
     pub name: String,
     /// The specification of the test.
     pub spec: TestSpec,
+    /// Where it runs.
+    pub world: grudge_lab::World,
     /// The expected result.
     pub expect: Expect,
     /// The command that runs it by itself.

@@ -115,7 +115,7 @@ fn has_its_leaders(observer: &NodeObserver, roles: &[Result<Role, String>]) -> b
 fn describe_role(answer: &Result<Role, String>, connect: &dyn Connect) -> String {
     match answer {
         Ok(Role::Equal) => "ready".to_owned(),
-        Ok(Role::Looking) => "without a leader".to_owned(),
+        Ok(Role::Looking) => "neither leader nor follower".to_owned(),
         Ok(role) => format!("{role:?}").to_lowercase(),
         Err(error) if error == "timeout" => format!("no answer within {:?}", connect.patience()),
         Err(error) => error.clone(),

@@ -94,6 +94,8 @@ struct SmallTestRecord {
     #[serde(default)]
     outline: Vec<String>,
     command: Option<String>,
+    #[serde(default)]
+    is_out_of_time: bool,
 }
 
 /// A defect with the run that shows it best.

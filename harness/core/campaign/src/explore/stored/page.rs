@@ -207,7 +207,7 @@ impl StoredSearch {
         html! {
             section {
                 h2 { "How the coverage has grown" }
-                (figure(&plot::growth("Sites reached, by the number of runs without a finding", &points)))
+                (figure(&plot::growth("Coverage points reached, by the number of runs without a finding", &points)))
                 p {
                     "A site is something that a run can reach, such as a function, a kind of log line or a type of message. "
                     @if outlook.is_still_growing() {

@@ -6,6 +6,7 @@ use grudge_testbed::console::width;
 use grudge_testbed::store;
 use owo_colors::OwoColorize;
 
+use super::super::sources::SourceName;
 use super::super::summary::{counts, names};
 use super::{NextCommand, SearchRecord, ShownDefect, StoredSearch};
 
@@ -58,6 +59,12 @@ impl StoredSearch {
         }
 
         lines.extend(record.outline().iter().map(|line| format!("    {line}")));
+        if record.small.as_ref().is_some_and(|small| small.is_out_of_time) {
+            lines.push("    the time for shrinking ran out, so a smaller test may fail, too".to_owned());
+        }
+
+        let observed = record.symptom().map(|symptom| shortened(&symptom.reason, MAX_REASON_CHARS));
+        lines.extend(observed.map(|observed| format!("  first seen as: {observed}")));
 
         let explanation = record.explanation();
         if !explanation.is_empty() {
@@ -71,6 +78,12 @@ impl StoredSearch {
     fn limits(&self) -> Vec<String> {
         let SearchRecord { coverage, outlook, notes, defects, .. } = &self.record;
         let mut lines = vec![format!("covered: {}", self.effort())];
+
+        if let Some(repeated) = self.record.sources.get(&SourceName::Regressions.to_string()).filter(|it| it.runs > 0) {
+            let outcome =
+                if repeated.findings == 0 { "none has failed again" } else { "at least one has failed again" };
+            lines.push(format!("repeated: {} of earlier searches; {outcome}", counted(repeated.runs, "failing test")));
+        }
 
         if defects.is_empty() {
             lines.push(format!("  faults: {}", counts(&coverage.faults)));

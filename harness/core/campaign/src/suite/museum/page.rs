@@ -12,8 +12,8 @@ use crate::suite::row::TestRow;
 const METHOD: &str = "\
 The command of a row installs its release, runs the test, and ends with exit code 1. With the options under *control* it
 runs the fixed release or the safe setting instead, and should be valid. *Hits* are the runs of the test that showed the
-expected finding. *Clean* are the runs of the control that were valid; the suite fails unless all are.
-*Time* is the median of the whole command in those runs, without the installation.";
+expected finding, and *time* is the median of these runs, without the installation. *Clean* are the runs of the control
+that were valid; the suite fails unless all are.";
 
 const METHOD_OF_PLANTED: &str = "\
 The command of a row runs the test with its bug, and ends with exit code 1 if that shows. With the option under *control*
@@ -84,7 +84,7 @@ pub(super) fn markdown(museum: &Museum, report: &SuiteReport) -> String {
 }
 
 /// Returns the section that says why the simulation misses some rows, if it does.
-pub(super) fn missed_in_simulation(simulated: &SimulatedRows) -> String {
+fn missed_in_simulation(simulated: &SimulatedRows) -> String {
     if simulated.reasons.is_empty() {
         return String::new();
     }

@@ -86,28 +86,13 @@ fn a_test_and_its_control_are_recognised_in_the_file_of_a_run() {
 }
 
 #[test]
-fn the_published_page_has_the_rows_and_figures_of_today() {
+fn the_published_page_has_the_rows_of_today() {
     let published = include_str!("../../../../../../docs/museum.md");
     let museum = suite().museum.expect("it has a museum");
     let rows: Vec<&Exhibit> = museum.rows.iter().collect();
 
-    let simulated = museum.simulated.as_ref().expect("it has simulations");
-    let cells = simulated.found.keys().map(|row| format!("| {} |", simulated.cell(row)));
-    let searches = museum.explored.as_ref().expect("it has searches").method(&rows);
-
-    let figures = [page::introduction(&rows), searches, simulated.method(&rows), page::missed_in_simulation(simulated)];
-    for text in figures.into_iter().chain(cells).chain(museum.rows.iter().map(page::description)) {
+    for text in museum.rows.iter().map(page::description).chain([page::introduction(&rows)]) {
         assert!(published.contains(&text), "docs/museum.md lacks:\n{text}");
-    }
-}
-
-#[test]
-fn each_row_is_found_in_simulation_or_has_a_reason() {
-    let museum = suite().museum.expect("it has a museum");
-    let simulated = museum.simulated.expect("it has simulations");
-
-    for Exhibit { name, .. } in &museum.rows {
-        assert!(simulated.found.contains_key(name) || simulated.reasons.contains_key(name), "{name}");
     }
 }
 

@@ -64,7 +64,7 @@ impl Caveat {
     /// short faults are a test of their own, and some systems have no failover.
     pub(super) fn no_failover(longest_outage: Duration) -> Caveat {
         let sentence = format!(
-            "the leader was out for up to {:.1} s, and no other node has become leader; if one should, make the faults \
+            "the leader was out for up to {:.1} s, and no other node was seen to lead meanwhile; if one should, make the faults \
              longer than the election timeout, and check that all nodes vote (--require leader-changes=1 insists on it)",
             longest_outage.as_secs_f64()
         );

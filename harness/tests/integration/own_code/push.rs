@@ -1,12 +1,13 @@
 //! The Rust of `docs/own-protocol.md`.
-#![allow(dead_code, reason = "it only has to compile")]
 
 use std::collections::BTreeMap;
 
 use grudge::serde_json::Value;
 use grudge::{Harness, Node, NodeId, Replica, Request};
 
-struct Push(BTreeMap<String, Value>);
+use crate::shown_output::assert_shown;
+
+pub(super) struct Push(BTreeMap<String, Value>);
 
 impl Replica for Push {
     const NAME: &str = "push";
@@ -42,6 +43,15 @@ impl Replica for Push {
     fn timer(&mut self, _: &mut Node<'_, Push>, (): ()) {}
 }
 
+#[expect(dead_code, reason = "this binary has one harness for all its tests")]
 fn harness() -> Harness {
     Harness::new().replica::<Push>()
+}
+
+#[test]
+fn pushed_writes_are_not_linearizable() -> Result<(), grudge::Error> {
+    let store = tempfile::tempdir()?;
+    let run = grudge::simulate(["push", "--seed", "1", "--store", &*store.path().to_string_lossy()])?;
+    assert_shown("own-protocol.md", "push", &run.to_string());
+    Ok(())
 }
