@@ -15,6 +15,7 @@ mod canonical;
 mod census;
 mod initial;
 mod log;
+pub(crate) mod lost_tokens;
 mod profile;
 mod refusals;
 mod run;
@@ -239,6 +240,7 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
 
     let mut judged = Judged { assumed, ..pass.in_order_of_time() };
     initial::admit(&mut judged, assumptions);
+    lost_tokens::admit(&mut judged, tape);
     judged.judgement.notes.extend(judged.criterion.warnings(assumptions));
     Ok(judged)
 }

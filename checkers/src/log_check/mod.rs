@@ -13,7 +13,6 @@ mod drawing;
 mod initial;
 mod inquiry;
 mod linearized;
-mod lost_tokens;
 mod on_graph;
 mod outcome;
 mod skew;
@@ -43,7 +42,7 @@ pub use strategy::StrategyName;
 use trial::Trial;
 
 use crate::checker::Checker;
-use crate::gate::{Criterion, Judged, LogGate, Refusal, Request};
+use crate::gate::{Criterion, Judged, LogGate, Refusal, Request, lost_tokens};
 use crate::guess::Guess;
 
 /// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
@@ -115,8 +114,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         log.forget_false_causes();
     }
 
-    let has_tokens = criterion.checker() == Some(Checker::Linearizable(Named::FencedMutex));
-    let lost_tokens = if has_tokens { lost_tokens::leave_out(&mut log, skew) } else { None };
+    let lost_token = lost_tokens::leave_out(&mut log, &criterion, skew);
 
     let mut assumptions = criterion.used(&request.request.assumptions);
     assumptions.is_jepsen |= log.is_jepsen();
@@ -133,6 +131,11 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let reconsidered = unlogged::reconsider(&outcome, &mut log, &criterion.profile(), skew, decide_again);
     let is_of_whole_log = reconsidered.is_none();
     outcome = reconsidered.unwrap_or(outcome);
+
+    if let Some(reason) = lost_token.filter(|_| !outcome.is_invalid()) {
+        let rest = if outcome.is_valid() { "; the operations without such a token are valid" } else { "" };
+        outcome = Outcome::of(unknown(reason + rest, &log));
+    }
 
     if let Some(initial::Visibility { can_be_wrong, note, unexplained_values }) = visibility {
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
@@ -160,7 +163,6 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     let late_file = (outcome.is_invalid() && log.has_times()).then(|| log.note_on_late_file()).flatten();
     let judgement = &mut outcome.judgement;
     judgement.notes.extend(late_file);
-    judgement.notes.extend(lost_tokens);
     judgement.operations = judgement.operations.min(log.operation_count());
     let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
     judgement.notes.extend(told.map(|explanation| explanation.to_string()));

@@ -221,6 +221,10 @@ fn an_exact_test_repeats_the_failure_of_its_file() {
     assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
     assert!(text(&output.stdout).contains("grudge sim "), "{}", printed(&output));
 
+    fs::write(&file, format!("[[test]]\nfile = '{small}'\nexact = true\nseeds = 2\n")).expect("a file");
+    let output = grudge(&["suite", path(&file), "--list"]);
+    assert_eq!(text(&output.stdout).matches(": grudge sim ").count(), 3, "{}", printed(&output));
+
     fs::write(&file, format!("[[test]]\nfile = '{small}'\n")).expect("a file");
     let output = grudge(&["suite", path(&file), "--list"]);
     assert!(text(&output.stderr).contains("`exact = true`"), "{}", printed(&output));

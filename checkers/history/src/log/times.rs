@@ -69,10 +69,10 @@ impl TimeForms {
     pub(super) fn read_formatted(&mut self, written: &str, format: &str) -> Result<WrittenTime, String> {
         let misfit = |error: jiff::Error| format!("`{written}` does not fit the time-format `{format}`: {error}");
         let parts = strtime::parse(format, written).map_err(misfit)?;
-        let local = parts.to_datetime().map_err(misfit)?;
-        if parts.minute().is_none() {
-            return Err(format!("the time-format `{format}` has no time of day"));
+        if let Some(flaw) = flaw_of_format(format, &parts) {
+            return Err(format!("the time-format `{format}` {flaw}"));
         }
+        let local = parts.to_datetime().map_err(misfit)?;
 
         // The digits that are written decide the step.
         let iso = local.strftime(if parts.second().is_some() { "%FT%T%.f" } else { "%FT%R" }).to_string();
@@ -116,6 +116,23 @@ impl TimeForms {
                 Err(expected() + ": it has a fraction, and no unit is given")
             }
         }
+    }
+}
+
+/// Says why the parts that a format has read do not name one moment, if they do not.
+fn flaw_of_format(format: &str, parts: &strtime::BrokenDownTime) -> Option<&'static str> {
+    let has_twelve_hours = ["%I", "%-I", "%l"].iter().any(|hour| format.contains(hour));
+
+    if parts.timestamp().is_some() {
+        Some("is for a number; leave it out, and give the `time-unit` instead")
+    } else if parts.minute().is_none() {
+        Some("has no time of day")
+    } else if has_twelve_hours && parts.meridiem().is_none() {
+        Some("has hours from 1 to 12, but no `%p` for AM or PM")
+    } else if parts.iana_time_zone().is_some() {
+        Some("reads the name of a zone, but only offsets such as +0100 can be used")
+    } else {
+        None
     }
 }
 
@@ -287,8 +304,13 @@ mod tests {
     }
 
     #[test]
-    fn a_format_needs_a_date_and_a_time_of_day() {
-        for (written, format) in [("04.11.2025", "%d.%m.%Y"), ("Nov 4 02:15:00", "%b %d %H:%M:%S")] {
+    fn a_format_has_to_name_one_moment() {
+        for (written, format) in [
+            ("04.11.2025", "%d.%m.%Y"),
+            ("Nov 4 02:15:00", "%b %d %H:%M:%S"),
+            ("2025-11-04 01:00", "%F %I:%M"),
+            ("2025-11-04 11:00:00 Europe/Berlin", "%F %T %Q"),
+        ] {
             assert!(TimeForms::default().read_formatted(written, format).is_err(), "{written}");
         }
     }

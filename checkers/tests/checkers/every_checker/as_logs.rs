@@ -16,9 +16,10 @@ use super::{FORMS, Form, MILLISECOND, plain};
 use crate::common::fuzz::cases;
 use crate::common::logs;
 
-/// The time between two events is so many times that of the sample, which is more than the skew and the resolution blur.
+/// The time between two events is so many times that of the sample. Their order is known if that is more than twice the skew,
+/// once for the offsets and once for the doubt about them, and the few milliseconds that jitter and resolution blur.
 const STRETCH: u64 = 20;
-const SKEW: u64 = 10 * MILLISECOND;
+const SKEW: u64 = 7 * MILLISECOND;
 
 /// The way in which some hosts write their logs.
 #[derive(Debug)]

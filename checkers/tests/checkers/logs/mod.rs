@@ -61,12 +61,28 @@ fn a_token_may_be_that_of_an_acquire_without_an_answer() {
     let expiry = "server,ok,release,a,7,20,21\n";
     let of_locks = |rows: &str| of_keys(&format!("ann,ok,acquire,a,1,0,1\n{rows}"), "fenced-mutex");
 
-    assert_says(&of_locks(&format!("bob,info,acquire,a,,10,11\n{expiry}")), "valid", "without an answer");
+    assert_says(&of_locks(&format!("bob,info,acquire,a,,10,11\n{expiry}")), "unknown", "without an answer");
     assert_says(&of_locks(&format!("bob,info,acquire,a,,30,31\n{expiry}")), "invalid", "7");
     assert_says(&of_locks(&format!("bob,info,acquire,b,,10,11\n{expiry}")), "invalid", "7");
 
     let outdated = "eve,ok,acquire,a,8,30,31\nann,ok,prove,a,1,40,41\n";
     assert_says(&of_locks(&format!("bob,info,acquire,a,,10,11\n{expiry}{outdated}")), "invalid", "token 1");
+}
+
+#[test]
+fn a_token_of_an_acquire_without_an_answer_is_no_violation_of_a_history() {
+    let asked = request(Some("fenced-mutex"), 0).request;
+
+    for (steps, verdict) in [
+        ("1 acquire null ?; 2 release 7; 3 acquire null 8", "unknown"),
+        ("1 acquire null ( 7; 2 release 7; 3 acquire null 8", "unknown"),
+        ("1 acquire null !; 2 release 7; 3 acquire null 8", "invalid"),
+        ("2 release 7; 1 acquire null ?; 3 acquire null 8", "invalid"),
+        ("1 acquire null ?; 2 acquire null 7; 3 acquire null 8; 2 prove 7", "invalid"),
+    ] {
+        let judged = grudge_checkers::gate::judge(&crate::steps::history(steps), &asked).expect("the request fits");
+        assert_eq!(judged.judgement.verdict.name(), verdict, "{steps}");
+    }
 }
 
 #[test]

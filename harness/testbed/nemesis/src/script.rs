@@ -41,7 +41,7 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub gap: Option<Duration>,
-    /// How long to wait for any trigger but `at`, `previous` and `calm` (default: 10 s, plus a share of `overtime`).
+    /// How long to wait for the trigger in `when`, unless that is `at`, `previous` or `calm` (default: 10 s, plus a share of `overtime`).
     ///
     /// After that time the step is skipped. A limit that is written here is exact.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "compact::optional")]

@@ -179,3 +179,15 @@ fn a_proposal_does_not_accuse_a_log_that_begins_with_data() {
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
     assert!(refusal.contains("with --unknown-initial the file alone is valid"), "{refusal}");
 }
+
+#[test]
+fn a_proposal_can_be_used_although_a_name_has_a_control_character() {
+    let log = "client\u{202e},began,ended,verb,status,value\na,1,2,PUT,200,x\nb,3,4,GET,200,x\n";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    let (_, proposal) = refusal.split_once("\n\n").expect("it proposes a mapping");
+    assert!(!proposal.contains('\u{202e}'), "{proposal}");
+
+    let folder = folder();
+    let mapping = write_file(&folder, "mapping.toml", proposal);
+    assert_eq!(code(&check_piped(&["-", "--mapping", path(&mapping)], log.as_bytes())), 0, "{proposal}");
+}

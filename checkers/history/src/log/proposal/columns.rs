@@ -99,9 +99,13 @@ fn times_by_cells(survey: &Survey, free: &[usize]) -> Vec<(Field, usize)> {
     let has_clock_times = |at: &usize| survey.column(*at).any(|cell| cell.contains(':'));
     let timed: Vec<usize> = free.iter().copied().filter(has_clock_times).collect();
 
-    let first_time = |at: usize| Some((times::of_column(survey, at).first()?.as_ref()?.nanoseconds, at));
-    let readable: BTreeSet<(i64, usize)> = timed.iter().filter_map(|at| first_time(*at)).collect();
-    if (1..=2).contains(&readable.len()) {
+    // No request ends before it starts, so neither does the first or the last.
+    let extent = |at: usize| {
+        let times = Vec::from_iter(times::of_column(survey, at).into_iter().flatten().map(|time| time.nanoseconds));
+        Some([*times.iter().min()?, *times.iter().max()?])
+    };
+    let readable: BTreeSet<_> = timed.iter().filter_map(|at| Some((extent(*at)?, *at))).collect();
+    if !readable.is_empty() {
         return [Field::Start, Field::End].into_iter().zip(readable.into_iter().map(|(_, at)| at)).collect();
     }
 

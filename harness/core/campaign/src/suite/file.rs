@@ -190,6 +190,7 @@ struct Single {
     /// Replaces the suite's `seeds`.
     seeds: Option<SeedSetting>,
     /// `true` runs the `file` in simulation and with its own seed, so that it repeats the failure from which it was made.
+    /// The test's `seeds` then add further simulations.
     #[serde(default)]
     exact: bool,
     /// Options that override the suite's.
@@ -318,6 +319,7 @@ struct Reader<'a> {
 }
 
 /// A test without its seed.
+#[derive(Clone)]
 struct Draft {
     name: String,
     from: TestSource,
@@ -428,10 +430,14 @@ impl Reader<'_> {
 
         let name = name.as_deref().map_or(default_name, slug);
         let fault_set = faults.clone().unwrap_or_else(Faults::usual).as_set().filter(|_| file.is_none());
-        let own_seed = exact.then(|| SeedSetting::These(vec![spec.seed]));
 
         let draft = Draft { name, from, spec, world, expect: expect.clone(), fault_set, museum: None };
-        self.add_test(draft, own_seed.as_ref().or(seeds.as_ref()))
+        if !exact {
+            return self.add_test(draft, seeds.as_ref());
+        }
+
+        self.add_test(draft.clone(), Some(&SeedSetting::These(vec![draft.spec.seed])))?;
+        seeds.as_ref().map_or(Ok(()), |further| self.add_test(draft, Some(further)))
     }
 
     /// Returns the world of a `[[test]]`: that of the suite, unless it repeats a simulation.
@@ -441,10 +447,12 @@ impl Reader<'_> {
 
         if !single.exact {
             let is_repeated = |other: &Spanned<Single>| other.get_ref().exact && other.get_ref().file == single.file;
-            let is_left_to_chance = single.seeds.is_none() && !self.file.test.iter().any(is_repeated);
+            let may_be_exact = single.seeds.is_some() && self.world.repeats_exactly();
+            let is_left_to_chance = !may_be_exact && !self.file.test.iter().any(is_repeated);
+
             if let Some(path) = path.filter(|_| is_left_to_chance && small_test::is_simulated(&text)) {
                 tracing::warn!(
-                    "{} has failed in simulation with its own seed, and may pass with others although its defect is \
+                    "{} has failed in simulation with its own seed, and may pass otherwise although its defect is \
                      there; `exact = true` in its [[test]] repeats that run",
                     path.display()
                 );
@@ -452,11 +460,16 @@ impl Reader<'_> {
             return Ok(self.world);
         }
 
-        let changes_test = single.system.is_some() || single.workload.is_some() || single.seeds.is_some();
-        let Some(path) = path.filter(|_| !changes_test) else {
+        if single.system.is_some() || single.workload.is_some() || single.set != Overrides::default() {
             return Err(
-                "`exact` needs a `file`, and cannot be combined with `system`, `workload` or `seeds`".to_owned()
+                "`exact` runs a file as it is, so it cannot be combined with `system`, `workload` or `set`".into()
             );
+        }
+
+        // A file that is no TOML gets a better message when it is read as a test.
+        let has_seed = text.parse::<toml::Table>().ok().is_none_or(|keys| keys.contains_key("seed"));
+        let Some(path) = path.filter(|_| has_seed) else {
+            return Err("`exact` needs the path of a `file` that has a `seed`, such as one that `shrink` writes".into());
         };
 
         let test = TestFile::read(&path).map_err(|error| error.to_string())?;

@@ -39,6 +39,19 @@ fn names(suite: &Suite) -> Vec<&str> {
 }
 
 #[test]
+fn an_exact_test_needs_an_unchanged_file_with_a_seed() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(folder.path().join("unseeded.toml"), "system = 'raft'").expect("a temporary file");
+    std::fs::write(folder.path().join("seeded.toml"), "system = 'raft'\nseed = 7").expect("a temporary file");
+    let exact = |keys: &str| read_in(&folder, &format!("[[test]]\nexact = true\n{keys}"), 1);
+
+    assert_eq!(names(&exact("file = 'seeded.toml'").expect("it has a seed")), ["seeded-7"]);
+    for keys in ["file = 'unseeded.toml'", "system = 'raft'", "file = 'seeded.toml'\nset.nodes = 5"] {
+        assert!(exact(keys).is_err_and(|error| error.to_string().contains("`exact`")), "{keys}");
+    }
+}
+
+#[test]
 fn every_suite_of_the_repository_is_valid() {
     let mut count = 0;
     for entry in std::fs::read_dir(suites()).expect("a folder").flatten() {

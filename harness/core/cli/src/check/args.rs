@@ -22,6 +22,8 @@ use super::watchdog::Watchdog;
 use super::{bytes, program};
 use crate::{heading, stored_path};
 
+const DEFAULT_BUDGET: &str = "60s";
+
 const EXAMPLES: &str = "\
 Examples:
   grudge check history.csv
@@ -64,7 +66,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "WHAT", value_delimiter = ',', requires = "model_program", help_heading = MODEL)]
     model_gets: Vec<ModelInput>,
     /// Time limit for each history, once it is read; beyond it the verdict is `unknown`
-    #[arg(long = "budget", alias = "limit", value_name = "T", value_parser = spec::parse_duration, default_value = "60s")]
+    #[arg(long = "budget", alias = "limit", value_name = "T", value_parser = spec::parse_duration, default_value = DEFAULT_BUDGET)]
     pub(super) limit: SignedDuration,
     /// Memory limit for each history, as in 500MB or 2GiB; beyond it the verdict is `unknown` [default: 2GiB for
     /// searches, and in all what `ulimit` and the control group allow]
@@ -248,6 +250,11 @@ impl CheckArgs {
 
     pub(super) fn needs_versions(&self) -> bool {
         self.one_version_counter || self.model.is_some_and(Checker::needs_versions)
+    }
+
+    /// Returns true if they choose a limit of time or memory.
+    pub(super) fn has_limits(&self) -> bool {
+        self.memory.is_some() || spec::parse_duration(DEFAULT_BUDGET) != Ok(self.limit)
     }
 
     pub(super) fn time_limit(&self) -> Duration {

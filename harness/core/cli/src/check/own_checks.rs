@@ -20,6 +20,9 @@ pub(super) fn check(folder: &Path, args: &CheckArgs) -> Result<CheckedHistory, F
     if args.verify {
         tracing::warn!("{name}: --verify had no effect, since it needs one model; name one with --model");
     }
+    if args.has_limits() {
+        tracing::warn!("{name}: --budget and --memory had no effect on a run's own checks; name a model with --model");
+    }
 
     let run = RunFolder::open(folder).map_err(unreadable)?;
     let results = Results::read(&run).map_err(unreadable)?;

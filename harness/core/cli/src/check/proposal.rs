@@ -45,7 +45,7 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
     };
 
     let (toml, result) = best_of(task, toml);
-    let toml = toml.lines().map(escaped).collect::<Vec<_>>().join("\n");
+    let toml = toml.lines().map(printable).collect::<Vec<_>>().join("\n");
     let sentence = match result {
         Ok(Try { operations, extent, verdict, has_unknown_initial }) => {
             let files = if task.inputs.len() > 1 { "the files together are" } else { "the file alone is" };
@@ -64,6 +64,15 @@ pub(super) fn advice(task: &Task<'_>, file: usize) -> String {
         "{by_preset}\nA mapping tells Grudge what the columns mean. {sentence}. Correct it, save it, and name the file \
          with --mapping:\n\n{toml}"
     )
+}
+
+/// Returns a line of TOML with the same meaning, but without the characters that could control a terminal.
+fn printable(line: &str) -> String {
+    let written = |character: char| match character.to_string() {
+        plain if escaped(&plain) == plain => plain,
+        _ => format!("\\U{:08X}", u32::from(character)),
+    };
+    line.chars().map(written).collect()
 }
 
 fn has_python_dictionaries(file: &dyn LogFile) -> bool {

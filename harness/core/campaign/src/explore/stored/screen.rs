@@ -15,6 +15,8 @@ const MAX_DETAILED: usize = 2;
 /// The most lines of an explanation, and the most characters of the reason of an inconclusive run.
 const MAX_EXPLANATION_LINES: usize = 3;
 const MAX_REASON_CHARS: usize = 160;
+/// The most characters of what a check has observed. Its contradiction comes last.
+const MAX_OBSERVED_CHARS: usize = 400;
 
 impl StoredSearch {
     /// Renders its summary without the last line, which is the [verdict](StoredSearch::verdict_line).
@@ -63,7 +65,7 @@ impl StoredSearch {
             lines.push("    the time for shrinking ran out, so a smaller test may fail, too".to_owned());
         }
 
-        let observed = record.symptom().map(|symptom| shortened(&symptom.reason, MAX_REASON_CHARS));
+        let observed = record.symptom().map(|symptom| shortened(&symptom.reason, MAX_OBSERVED_CHARS));
         lines.extend(observed.map(|observed| format!("  first seen as: {observed}")));
 
         let explanation = record.explanation();
@@ -79,12 +81,6 @@ impl StoredSearch {
         let SearchRecord { coverage, outlook, notes, defects, .. } = &self.record;
         let mut lines = vec![format!("covered: {}", self.effort())];
 
-        if let Some(repeated) = self.record.sources.get(&SourceName::Regressions.to_string()).filter(|it| it.runs > 0) {
-            let outcome =
-                if repeated.findings == 0 { "none has failed again" } else { "at least one has failed again" };
-            lines.push(format!("repeated: {} of earlier searches; {outcome}", counted(repeated.runs, "failing test")));
-        }
-
         if defects.is_empty() {
             lines.push(format!("  faults: {}", counts(&coverage.faults)));
             lines.extend(outlook.gaps().into_iter().map(|(title, all)| format!("{title}: {}", names(all))));
@@ -98,6 +94,12 @@ impl StoredSearch {
             if outlook.is_still_growing() {
                 lines.push("the coverage was still growing, so the search has seen only a part".to_owned());
             }
+        }
+
+        if let Some(repeated) = self.record.sources.get(&SourceName::Regressions.to_string()).filter(|it| it.runs > 0) {
+            let outcome =
+                if repeated.findings == 0 { "none has failed again" } else { "at least one has failed again" };
+            lines.push(format!("repeated: {} of earlier searches; {outcome}", counted(repeated.runs, "failing test")));
         }
 
         lines.extend(notes.iter().cloned());

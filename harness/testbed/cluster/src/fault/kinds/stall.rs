@@ -102,7 +102,7 @@ async fn hold_one(cluster: SharedState, node: usize) -> Result<Option<DiskCheck>
 
         // After the last call nothing is watched for, so that none is held without a receipt.
         if look % LOOKS == 0 {
-            let event = |call| FileEvent { moment: Moment::Before, call, file: FilePattern::known("{data}/**") };
+            let event = |call| FileEvent { moment: Moment::Before, call, file: files_for(call) };
             let watch = CALLS.get(look / LOOKS).map(|call| Watch { event: event(*call), skipped: 0 });
             disk.watch(watch).await.map_err(failed)?;
         }
@@ -111,6 +111,11 @@ async fn hold_one(cluster: SharedState, node: usize) -> Result<Option<DiskCheck>
         sleep(POLL_INTERVAL).await;
     }
     Ok(None)
+}
+
+/// What a node syncs is its data, wherever it keeps that. What it writes elsewhere is mostly its log of messages.
+fn files_for(call: FileCall) -> FilePattern {
+    if call == FileCall::Fsync { FilePattern::any() } else { FilePattern::known("{data}/**") }
 }
 
 struct StalledCalls(Vec<usize>);
