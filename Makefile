@@ -23,11 +23,13 @@
 # make fast        target/fast/grudge: nearly as fast, and rebuilt incrementally after a change
 # make install     the release binary into ~/.cargo/bin
 # make package     target/package/: a static binary and all that belongs to it, as an archive, a wheel and a Debian package
-# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: 25 minutes, as root;
-#                  needs PORCUPINE=CHECKOUT and `go`; ONLY=logs for one
+# make figures     runs the benchmarks of docs/figures.md on an idle machine, and writes their tables: hours, as root;
+#                  needs PORCUPINE=CHECKOUT and `go`; ONLY='logs plans' for some
 # make bench       how many simulated seconds pass in a second, checkers included; the checkers by themselves; a hooked
 #                  clock; the layer under a disk
 # make bench-build how long the demo, the release and a user's crate take to build; BEFORE=PATH compares another checkout
+# make bench-defects   which known defects of other people's programs `grudge explore` finds; HALF=unseen for those that it is
+#                      not tuned on. This, bench-mutants and bench-programs pass OPTIONS to their scripts
 # make bench-explore   how soon `grudge explore` finds each planted bug; MODE=real or MODE=museum on real processes: hours;
 #                      ONCE=1 for one search with all mechanisms: minutes
 # make bench-locks ZooKeeper's lock beside that of Redis
@@ -103,7 +105,7 @@ bench-branches: build
 
 HALF ?= tuning
 bench-defects: build
-	python3 -B harness/benches/defects.py $(GRUDGE) --half $(HALF) $(if $(ONLY),--only $(ONLY))
+	python3 -B harness/benches/defects.py $(GRUDGE) --half $(HALF) $(if $(ONLY),--only $(ONLY)) $(OPTIONS)
 
 bench-locks: build python
 	target/python/bin/python -B harness/benches/locks.py $(GRUDGE)
@@ -118,7 +120,7 @@ MUTANTS := target/python/bin/python -B harness/benches/mutants
 bench-mutants: cargo python
 	target/python/bin/pip install --quiet --disable-pip-version-check -r harness/benches/mutants/requirements.txt
 	$(MUTANTS) build
-	$(MUTANTS) search $(if $(UNSEEN),--unseen)
+	$(MUTANTS) search $(if $(UNSEEN),--unseen) $(OPTIONS)
 
 bench-plans: build
 	python3 harness/benches/plans.py $(GRUDGE)
@@ -128,7 +130,7 @@ bench-porcupine: build
 	python3 -B harness/benches/porcupine $(GRUDGE) $(PORCUPINE)
 
 bench-programs: build
-	python3 -B harness/benches/programs.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),speed)
+	python3 -B harness/benches/programs.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),speed) $(OPTIONS)
 
 bench-shrink: build
 	python3 -B harness/benches/shrink.py $(GRUDGE) $(or $(filter-out sim,$(MODE)),planted)

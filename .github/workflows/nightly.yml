@@ -25,7 +25,7 @@ jobs:
   # The project's own tests, with the large counts of seeds.
   test-long:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2

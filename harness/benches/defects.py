@@ -365,6 +365,25 @@ def print_searches(third: str, outcomes: dict[str, Outcome]) -> None:
     print_row("**found**", f"{sum(it.found for it in outcomes.values())} of {len(outcomes)}", None, None, None)
 
 
+def print_summary(defects: list[Defect], outcomes: dict[str, Outcome]) -> None:
+    def of_halves(thirds: list[str]) -> list[list[Outcome]]:
+        chosen = [defect for defect in defects if defect.third in thirds]
+        return [[outcomes[defect.name] for defect in chosen if defect.half() == half] for half in ("tuning", "unseen")]
+
+    def found(own: list[Outcome]) -> str:
+        return f"{sum(outcome.found for outcome in own)} of {len(own)}"
+
+    def median(own: list[Outcome]) -> str:
+        seconds = [outcome.seconds for outcome in own if outcome.found]
+        return f"{statistics.median(seconds):.0f} s" if seconds else "–"
+
+    print("\n| kind of program | tuned on: found | unseen: found |\n|---|---:|---:|")
+    for third in THIRDS:
+        print_row(third, *map(found, of_halves([third])))
+    print_row("**all**", *map(found, of_halves(THIRDS)))
+    print_row("median CPU time of those found", *map(median, of_halves(THIRDS)))
+
+
 def print_controls(third: str, outcomes: dict[str, Outcome]) -> None:
     print(f"\n| {third}: control of | CPU seconds | runs | findings |\n|---|---:|---:|---|")
     for name, outcome in outcomes.items():
@@ -404,8 +423,9 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the stores below this folder")
 
     mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--summary", action="store_true", help="print one table, without a row for each defect")
     mode.add_argument("--one-fault", action="store_true", help="compare each search with a test that has one fault")
-    mode.add_argument("--controls", action="store_true", help="search the repaired releases and safe settings instead")
+    mode.add_argument("--controls", action="store_true", help="search the fixed releases and safe settings instead")
     return parser.parse_args()
 
 
@@ -447,8 +467,11 @@ def main() -> None:
             print(f"{defect.name} with one fault: {verdict}, {test.seconds:.1f} CPU s", flush=True)
 
     print_third = print_controls if options.controls else print_searches
-    for third in dict.fromkeys(defect.third for defect in defects):
-        print_third(third, {defect.name: searches[defect.name] for defect in defects if defect.third == third})
+    if options.summary:
+        print_summary(defects, searches)
+    else:
+        for third in dict.fromkeys(defect.third for defect in defects):
+            print_third(third, {defect.name: searches[defect.name] for defect in defects if defect.third == third})
 
     if options.one_fault:
         print_ratios(searches, tests)

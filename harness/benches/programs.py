@@ -7,7 +7,8 @@
 A TEST is a name or a file, with further options of `grudge sim` in the same argument, such as "etcd --faults all". The usual
 tests are those in `simulated/` for `speed`, and the correct servers in `servers/` for `repeat`.
 
-`museum` prints the values of the table `[museum.simulated.found]` in `harness/suites/museum.toml`.
+Each mode prints a table in Markdown, and the reasons of failures on standard error. `museum --summary` prints one row
+for all rows, and neither repeats them nor runs their controls.
 """
 
 import argparse
@@ -16,14 +17,15 @@ import math
 import os
 import shlex
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
 import zlib
-from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -101,7 +103,7 @@ def simulate(options: argparse.Namespace, test: str, seed: int, keeps: bool = Fa
         return run
 
 
-def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
+def speed(options: argparse.Namespace, test: str) -> list[str]:
     """Counts all that the command does, from the start of the cluster to the report."""
     simulated, calls, used = 0.0, 0, 0.0
     for seed in range(options.seeds):
@@ -114,50 +116,94 @@ def speed(options: argparse.Namespace, test: str) -> Iterator[str]:
 
     if not simulated:
         sys.exit(f"{test} does not run: {run.reason}")
-    yield f"| {Path(test).stem} | {simulated / used:.1f} | {calls / simulated:,.0f} |"
+    return [f"{simulated / used:.1f}", f"{calls / simulated:,.0f}"]
 
 
-def repeat(options: argparse.Namespace, test: str) -> Iterator[str]:
-    verdicts: Counter[str] = Counter()
+def remark(subject: str, text: str) -> None:
+    print(f"{Path(subject).name}: {text}", file=sys.stderr, flush=True)
+
+
+def repeat(options: argparse.Namespace, test: str) -> list[str]:
+    valid = 0
     same = 0
     for seed in range(options.seeds):
         first = simulate(options, test, seed, keeps=True)
-        verdicts[first.verdict] += 1
+        if first.results is None:
+            remark(test, first.reason)
+            return ["does not run here", "–"]
+
+        valid += first.verdict == "valid"
         if first.verdict != "valid":
-            yield f"seed {seed} is {first.verdict}: {first.reason}"
+            remark(test, f"seed {seed} is {first.verdict}: {first.reason}")
 
         second = simulate(options, test, seed)
-        if second.identity == first.identity:
-            same += first.results is not None
-        else:
-            yield f"seed {seed} DIFFERS: {first.difference(second)}"
-    yield f"{same} of {options.seeds} seeds are the same twice; {dict(verdicts)}"
+        same += second.identity == first.identity
+        if second.identity != first.identity:
+            remark(test, f"seed {seed} DIFFERS: {first.difference(second)}")
+    return [f"{same} of {options.seeds}", f"{valid} of {options.seeds}"]
 
 
-def museum(options: argparse.Namespace, row: str) -> Iterator[str]:
+@dataclass
+class Hit:
+    """The first run that has shown the finding of a row."""
+
+    seed: int
+    run: Run
+
+
+def first_hit(options: argparse.Namespace, row: str) -> Hit | None:
     for seed in range(options.seeds):
-        found = simulate(options, row, seed)
-        if found.shows_its_row():
-            break
-    else:
-        yield f"not found in {options.seeds} seeds; the last is {found.verdict}: {found.reason}"
-        return
+        run = simulate(options, row, seed)
+        if run.shows_its_row():
+            return Hit(seed, run)
 
-    same = sum(simulate(options, row, seed).identity == found.identity for _ in range(options.repeats))
+    remark(row, f"not found in {options.seeds} seeds; the last is {run.verdict}: {run.reason}")
+    return None
 
-    control = f"{row} {(found.results or {})['museum']['row']['control']}"
+
+def museum(options: argparse.Namespace, row: str) -> list[str]:
+    hit = first_hit(options, row)
+    if hit is None:
+        return ["missed", "–", "–", "–"]
+
+    same = sum(simulate(options, row, hit.seed).identity == hit.run.identity for _ in range(options.repeats))
+
+    control = f"{row} {(hit.run.results or {})['museum']['row']['control']}"
     controls = [simulate(options, control, number, keeps=True) for number in range(options.controls)]
-    clean = sum(run.verdict == "valid" for run in controls)
+    for number, run in enumerate(controls):
+        if run.verdict != "valid":
+            remark(row, f"control {number}: {run.reason}")
 
-    yield f"{{ seed = {seed}, seconds = {math.ceil(found.cpu_seconds)}, repeated = {same}, clean = {clean} }}"
-    yield from (f"control {number}: {run.reason}" for number, run in enumerate(controls) if run.verdict != "valid")
+    valid = sum(run.verdict == "valid" for run in controls)
+    seconds = math.ceil(hit.run.cpu_seconds)
+    return [str(hit.seed), f"{seconds} s", f"{same} of {options.repeats}", f"{valid} of {options.controls}"]
+
+
+def print_summary(hits: dict[str, Hit | None]) -> None:
+    seconds = [hit.run.cpu_seconds for hit in hits.values() if hit] or [math.nan]
+    missed = ", ".join(f"`{row}`" for row, hit in hits.items() if not hit) or "none"
+    found = sum(hit is not None for hit in hits.values())
+
+    print("| found | missed | median CPU time | longest |\n|---|---|---:|---:|")
+    print(f"| {found} of {len(hits)} | {missed} | {statistics.median(seconds):.0f} s | {max(seconds):.0f} s |")
+
+
+@dataclass
+class Mode:
+    """What is measured, and of what unless the arguments say."""
+
+    measure: Callable[[argparse.Namespace, str], list[str]]
+    columns: list[str]
+    subjects: list[str]
+    seeds: int
 
 
 def main() -> None:
+    rows = sorted(row.name for row in MUSEUM.iterdir())
     modes = {
-        "speed": (speed, TIMED, 4),
-        "repeat": (repeat, REPEATED, 20),
-        "museum": (museum, sorted(row.name for row in MUSEUM.iterdir()), 5),
+        "speed": Mode(speed, ["simulated seconds for each CPU second", "system calls in a simulated second"], TIMED, 4),
+        "repeat": Mode(repeat, ["seeds that repeat", "valid runs"], REPEATED, 20),
+        "museum": Mode(museum, ["failing seed", "CPU time", "identical replays", "valid runs of the control"], rows, 5),
     }
 
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -169,20 +215,20 @@ def main() -> None:
     parser.add_argument("--controls", type=int, default=20, help="the seeds of its control")
     parser.add_argument("--jobs", type=int, default=1, help="the systems or rows at a time; not for `speed`")
     parser.add_argument("--keep", type=Path, help="a folder for the runs of systems and controls that are not valid")
+    parser.add_argument("--summary", action="store_true", help="for `museum`: one row for all")
     options = parser.parse_intermixed_args()
 
-    measure, usual_subjects, usual_seeds = modes[options.mode]
-    options.seeds = options.seeds or usual_seeds
+    mode = modes[options.mode]
+    options.seeds = options.seeds or mode.seeds
+    subjects = options.subjects or mode.subjects
 
-    def report(subject: str) -> None:
-        for line in measure(options, subject):
-            print(line if measure is speed else f"{Path(subject).name}: {line}", flush=True)
+    with ThreadPoolExecutor(1 if mode.measure is speed else options.jobs) as pool:
+        if options.summary and mode.measure is museum:
+            return print_summary(dict(zip(subjects, pool.map(partial(first_hit, options), subjects), strict=True)))
 
-    if measure is speed:
-        print("| test | simulated seconds for each CPU second | system calls in a simulated second |\n|---|---:|---:|")
-
-    with ThreadPoolExecutor(1 if measure is speed else options.jobs) as pool:
-        list(pool.map(report, options.subjects or usual_subjects))
+        print(f"| test | {' | '.join(mode.columns)} |\n|---|{'---:|' * len(mode.columns)}")
+        for subject, cells in zip(subjects, pool.map(partial(mode.measure, options), subjects), strict=True):
+            print(f"| {Path(subject).stem} | {' | '.join(cells)} |", flush=True)
 
 
 if __name__ == "__main__":
