@@ -14,6 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from markdown_it import MarkdownIt
 from playwright.sync_api import Page, sync_playwright
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"
@@ -23,6 +24,12 @@ STALE_READ = "raft --nodes 3 --faults partition:leader --bug raft-stale-read"
 # What the escape sequences of a summary mean (ECMA-48, 8.3.117). Any other ends the style before it.
 STYLES = {"1": "font-weight: bold; color: #fff", "31": "color: #ff7b8a", "32": "color: #5fd38d", "33": "color: #f0b849"}
 TERMINAL = "margin: 0; padding: 18px; width: max-content; background: #14171c; color: #dde; font: 14px/1.45 'DejaVu Sans Mono'"
+JOB_PAGE = """
+body { margin: 20px; font: 14px/1.5 'DejaVu Sans'; color: #1f2328 }
+table { border-collapse: collapse }
+th, td { border: 1px solid #d1d9e0; padding: 5px 12px }
+pre { padding: 12px; background: #f6f8fa; white-space: pre-wrap }
+"""
 
 
 @dataclass
@@ -72,14 +79,27 @@ def lost_write(studio: Studio, file: Path) -> None:
     studio.photograph(studio.report_address(), file, height=1330)
 
 
-def serve(studio: Studio, file: Path) -> None:
-    """Shows the two nights of `nightly.md`."""
+def two_nights(studio: Studio) -> None:
+    """Runs the two nights of `nightly.md`."""
     suite = (DOCS / "nightly.md").read_text().split("file=chaos/nightly.toml\n")[1].split("```")[0]
     (studio.folder / "nightly.toml").write_text(suite)
     studio.run("suite nightly.toml --sim --seed 1", exit_code=0)
 
     (studio.folder / "nightly.toml").write_text(suite.replace("set = {", 'set = { bugs = ["raft-stale-read"],'))
-    studio.run("suite nightly.toml --sim --seed 2 --against store", exit_code=1)
+    studio.run("suite nightly.toml --sim --seed 2 --against store --summary summary.md", exit_code=1)
+
+
+def job_summary(studio: Studio, file: Path) -> None:
+    two_nights(studio)
+
+    summary = MarkdownIt().enable("table").render((studio.folder / "summary.md").read_text())
+    studio.page.set_viewport_size({"width": PAGE_WIDTH, "height": 600})
+    studio.page.set_content(f"<style>{JOB_PAGE}</style>{summary}")
+    studio.page.screenshot(path=file)
+
+
+def serve(studio: Studio, file: Path) -> None:
+    two_nights(studio)
 
     command = [str(studio.grudge), "serve", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, cwd=studio.folder, stdout=subprocess.PIPE, text=True) as server:
@@ -95,6 +115,7 @@ PICTURES: dict[str, Callable[[Studio, Path], None]] = {
     "terminal": terminal,
     "report": report,
     "lost-write": lost_write,
+    "job-summary": job_summary,
     "serve": serve,
 }
 
