@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use grudge_checkers::checker::Checker;
 use grudge_checkers::history::{History, Kind, Operation};
-use grudge_checkers::log_check;
+use grudge_checkers::log_check::{self, StrategyName};
 use grudge_checkers::verdict::Verdict;
 use grudge_testing::scaled;
 use rand::RngExt;
@@ -76,8 +76,7 @@ impl Style {
         rows.collect()
     }
 
-    /// Returns the verdict, and whether the keys have made a difference.
-    fn judge(&self, checker: Checker, rows: &[Value]) -> (Verdict, bool) {
+    fn judge(&self, checker: Checker, rows: &[Value]) -> Answer {
         let file = String::from_iter(rows.iter().map(|row| format!("{row}\n")));
         let log = logs::read(&[&file], json!({ "sequential-clients": self.are_clients_sequential }));
 
@@ -85,11 +84,18 @@ impl Style {
         let mut request = logs::request(Some(checker.name()), self.skew * 1_000_000);
         request.request.limits.time = Duration::from_secs(2);
 
-        let judgement =
-            log_check::judge(log.expect("it is a log"), &request).expect("the request fits").judged.judgement;
+        let judged = log_check::judge(log.expect("it is a log"), &request).expect("the request fits");
+        let judgement = judged.judged.judgement;
         let uses_keys = !judgement.notes.iter().any(|note| note.starts_with("fields that were not used: key"));
-        (judgement.verdict, uses_keys)
+        Answer { verdict: judgement.verdict, strategy: judged.strategy, uses_keys }
     }
+}
+
+struct Answer {
+    verdict: Verdict,
+    strategy: Option<StrategyName>,
+    /// True if the keys have made a difference.
+    uses_keys: bool,
 }
 
 #[test]
@@ -101,7 +107,7 @@ fn appending_correct_operations_never_turns_a_violation_or_a_doubt_into_valid() 
             let mut rows = style.rows(&plain(checker, form), "a", 10, rng);
 
             // What a log lacks to be checked at all, further operations may well supply.
-            let (before, uses_keys) = style.judge(checker, &rows);
+            let Answer { verdict: before, uses_keys, .. } = style.judge(checker, &rows);
             if before.reason().is_none_or(|reason| reason.contains("nothing to check")) {
                 continue;
             }
@@ -112,7 +118,12 @@ fn appending_correct_operations_never_turns_a_violation_or_a_doubt_into_valid() 
             }
             rows.extend(style.refused_rows(&right, rng));
 
-            let (after, _) = style.judge(checker, &rows);
+            // The search for offsets may miss some that exist, and find them in a longer log. They prove it valid.
+            let Answer { verdict: after, strategy, .. } = style.judge(checker, &rows);
+            if before.name() == "unknown" && style.skew > 0 && strategy == Some(StrategyName::Offsets) {
+                continue;
+            }
+
             let rows = String::from_iter(rows.iter().map(|row| format!("{row}\n")));
             assert_ne!(after.name(), "valid", "{} {form:?} {style:?} was {before}\n{rows}", checker.name());
         }
