@@ -5,8 +5,8 @@ use crate::binary::{is_installed, printed, run, turn};
 /// Runs three nodes through one fault, and returns the history.
 fn history_with(system: &str, fault: &str) -> String {
     let file = format!(
-        "workload = 'set'\nnodes = 3\ntime = '4s'\nrate = 50.0\nfaults = []\nrecovery = '90s'\n{system}\n\
-         [[script]]\nwhen = {{ at = '1s' }}\nfault = {{ {fault} }}\nhold = '100ms'"
+        "workload = 'set'\nnodes = 3\ntime = '4s'\nrate = 50.0\nfaults = []\nrecovery = '90s'\nseed = 1\n{system}\n\
+         [[script]]\nwhen = {{ acknowledged = 50 }}\nfault = {{ {fault} }}\nhold = '100ms'"
     );
 
     let (output, folder) = run(&file, "test test.toml --store store", 0);

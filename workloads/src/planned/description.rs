@@ -111,3 +111,18 @@ impl GenDescription {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_generator_for_each_client_has_two_names() {
+        for name in ["each-client", "each-worker"] {
+            let description = serde_json::from_value(json!({ name: { "repeat": { "f": "take" } } }));
+            assert!(matches!(description, Ok(GenDescription::EachClient(_))), "{name}");
+        }
+    }
+}

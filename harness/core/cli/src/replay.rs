@@ -219,6 +219,17 @@ mod tests {
     }
 
     #[test]
+    fn a_replay_counts_the_tries_that_have_failed_in_another_way() {
+        let witness = grudge_checkers::verdict::Witness { key: None, reason: String::new(), events: Vec::new() };
+        let verdict = Verdict::Invalid { witness };
+        let other = ReplayTry { ended: String::new(), came_back: false, run: "run".into(), difference: None, verdict };
+
+        let replayed =
+            ReplaySummary { recorded: String::new(), came_back: 0, left_out: Vec::new(), tries: vec![other] };
+        assert!(summary(&replayed).ends_with("which the same defect may cause: 1 of 1\n"), "{}", summary(&replayed));
+    }
+
+    #[test]
     fn a_replay_says_how_often_the_verdict_came_back() {
         let one = |came_back| ReplayTry {
             ended: "valid".to_owned(),

@@ -26,6 +26,13 @@ fn the_screen_of_a_search_begins_with_its_defects_and_is_shown_again_by_report()
 }
 
 #[test]
+fn the_screen_of_a_search_says_that_an_earlier_failure_has_come_back() {
+    let store = store_with_search();
+    let text = store.run_on_terminal(&format!("{SEARCH} --shrink-budget 0s"), 1, 200);
+    assert!(text.contains("of earlier searches; at least one has failed again"), "{text}");
+}
+
+#[test]
 fn the_page_of_a_search_leads_to_its_small_test_in_a_browser() {
     let store = Store::new();
     store.run(&format!("{SEARCH} --shrink-budget 5s"), 1);

@@ -209,7 +209,8 @@ impl StoredSearch {
                 h2 { "How the coverage has grown" }
                 (figure(&plot::growth("Coverage points reached, by the number of runs without a finding", &points)))
                 p {
-                    "A site is something that a run can reach, such as a function, a kind of log line or a type of message. "
+                    "A coverage point is something that a run can reach, such as a function, a kind of log line or a type of "
+                    "message. "
                     @if outlook.is_still_growing() {
                         "The curve still rises, so a search with a longer " code { "--budget" } " would see more."
                     } @else if outlook.is_exhausted {
