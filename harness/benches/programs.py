@@ -180,12 +180,12 @@ def museum(options: argparse.Namespace, row: str) -> list[str]:
 
 
 def print_summary(hits: dict[str, Hit | None]) -> None:
-    seconds = [hit.run.cpu_seconds for hit in hits.values() if hit] or [math.nan]
+    seconds = [hit.run.cpu_seconds for hit in hits.values() if hit]
+    times = f"{statistics.median(seconds):.0f} s | {max(seconds):.0f} s" if seconds else "– | –"
     missed = ", ".join(f"`{row}`" for row, hit in hits.items() if not hit) or "none"
-    found = sum(hit is not None for hit in hits.values())
 
     print("| found | missed | median CPU time | longest |\n|---|---|---:|---:|")
-    print(f"| {found} of {len(hits)} | {missed} | {statistics.median(seconds):.0f} s | {max(seconds):.0f} s |")
+    print(f"| {len(seconds)} of {len(hits)} | {missed} | {times} |")
 
 
 @dataclass

@@ -8,7 +8,6 @@ use grudge_checkers::history::{Format, History};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::log_check;
 use grudge_checkers::model::{Named, Parameters};
-use grudge_checkers::verdict::Verdict;
 use petgraph::graph::NodeIndex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -82,6 +81,8 @@ struct Log {
     has_clients: bool,
     /// True if clients of the same parity share a clock.
     has_hosts: bool,
+    /// True if a client may call again before it has its answer.
+    may_overlap: bool,
     has_unknown_initial: bool,
     /// True if it has durations in place of ends, so that each operation may have ended a unit later.
     has_durations: bool,
@@ -126,7 +127,7 @@ impl Log {
             ops.push(op);
         }
 
-        Log { model, ops, has_clients: true, has_hosts, has_unknown_initial: false, has_durations: false }
+        Log { model, ops, has_clients: true, has_hosts, may_overlap, has_unknown_initial: false, has_durations: false }
     }
 
     /// Draws a short log with wrong answers and arbitrary causes.
@@ -325,21 +326,25 @@ fn logs_are_judged_as_by_brute_force() {
 #[test]
 fn long_logs_of_correct_systems_are_valid() {
     let count = grudge_testing::scaled(30, 1500);
-    let mut undecided = 0;
+    let mut undecided = Vec::new();
 
     cases(count, |rng| {
         let model = ["register", "cas-register"][rng.random_range(0..2)];
         let log = Log::of_correct_system(rng, model, 400, 8);
 
-        let verdict = logs::judge(&[&log.csv()], &logs::request(Some(model), 8)).judged.judgement.verdict;
+        // Coarse times need not show that clients do not wait, so that has to be declared.
+        let read = logs::read(&[&log.csv()], json!({ "sequential-clients": log.may_overlap.then_some(false) }));
+        let judged = log_check::judge(read.expect("the log can be read"), &logs::request(Some(model), 8));
+
+        let verdict = judged.expect("the request fits the log").judged.judgement.verdict;
         assert_ne!(verdict.name(), "invalid", "{}", log.csv());
 
-        undecided += u64::from(verdict != Verdict::Valid);
+        undecided.extend(verdict.reason().map(str::to_owned));
         verdict.name()
     });
 
     // The problem is NP-complete where values repeat, as null does here, so a rare search reaches its limit.
-    assert!(undecided <= count / 200, "{undecided} of {count} logs were not decided");
+    assert!(undecided.len() as u64 <= count / 200, "of {count} logs, these were not decided: {undecided:#?}");
 }
 
 #[test]

@@ -139,7 +139,9 @@ pub struct TestSpec {
     /// Number of nodes. A file may omit it, see [`TestSpec::parse`].
     #[serde(default)]
     pub nodes: usize,
-    /// Number of concurrent clients; client i uses node i modulo the number of nodes. A file may omit it, too.
+    /// Number of concurrent clients.
+    ///
+    /// Client i uses node i modulo the number of nodes. A file may omit it, too.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "super::workers::WrittenWorkers"))]
     pub concurrency: usize,

@@ -29,7 +29,7 @@ fn the_screen_of_a_search_begins_with_its_defects_and_is_shown_again_by_report()
 fn the_screen_of_a_search_says_that_an_earlier_failure_has_come_back() {
     let store = store_with_search();
     let text = store.run_on_terminal(&format!("{SEARCH} --shrink-budget 0s"), 1, 200);
-    assert!(text.contains("of earlier searches; at least one has failed again"), "{text}");
+    assert!(text.contains("of earlier searches, of which 1 failed again"), "{text}");
 }
 
 #[test]

@@ -47,6 +47,8 @@ pub(super) struct SourceTally {
     pub(super) seconds: f64,
     /// Those that have reached a new site.
     pub(super) runs_with_news: u64,
+    /// Those that have failed. The reports of earlier releases lack this.
+    pub(super) failures: Option<u64>,
     /// Those that have failed in a new way.
     pub(super) findings: u64,
 }
@@ -141,6 +143,7 @@ impl Scheduler {
         account.tally.runs += 1;
         account.tally.seconds += bill.took.as_secs_f64();
         account.tally.runs_with_news += u64::from(bill.has_news);
+        *account.tally.failures.get_or_insert(0) += u64::from(bill.has_failed);
         account.tally.findings += u64::from(bill.has_finding);
     }
 

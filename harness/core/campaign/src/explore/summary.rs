@@ -309,7 +309,7 @@ impl PointReport {
 
 impl SourceTally {
     fn sentence(&self) -> String {
-        let SourceTally { runs, seconds, runs_with_news, findings } = *self;
+        let SourceTally { runs, seconds, runs_with_news, findings, .. } = *self;
         format!(
             "{} in {seconds:.0} s, {runs_with_news} with new sites, {}",
             counted(runs, "run"),

@@ -6,6 +6,7 @@ use grudge_testbed::console::width;
 use grudge_testbed::store;
 use owo_colors::OwoColorize;
 
+use super::super::scheduler::SourceTally;
 use super::super::sources::SourceName;
 use super::super::summary::{counts, names};
 use super::{NextCommand, SearchRecord, ShownDefect, StoredSearch};
@@ -96,10 +97,10 @@ impl StoredSearch {
             }
         }
 
-        if let Some(repeated) = self.record.sources.get(&SourceName::Regressions.to_string()).filter(|it| it.runs > 0) {
-            let outcome =
-                if repeated.findings == 0 { "none has failed again" } else { "at least one has failed again" };
-            lines.push(format!("repeated: {} of earlier searches; {outcome}", counted(repeated.runs, "failing test")));
+        let repeated = self.record.sources.get(&SourceName::Regressions.to_string());
+        if let Some(SourceTally { runs, failures: Some(failures), .. }) = repeated {
+            let tests = counted(*runs, "failing test");
+            lines.push(format!("repeated: {tests} of earlier searches, of which {failures} failed again"));
         }
 
         lines.extend(notes.iter().cloned());
