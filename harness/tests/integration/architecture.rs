@@ -177,8 +177,16 @@ fn only_the_core_leaves_out_disks_clocks_and_the_web_server() {
 #[test]
 fn checkers_need_no_runtime_no_system_and_no_clock() {
     let names = BTreeSet::from_iter(members("checkers").iter().flat_map(|member| dependencies(member)));
-    for absent in ["tokio", "nix", "tonic", "procfs", "rand", "rand_chacha", "tracing", "jiff", "clap"] {
+    for absent in ["tokio", "nix", "tonic", "procfs", "rand", "rand_chacha", "tracing", "clap"] {
         assert!(!names.contains(absent), "a manifest in checkers/ names {absent}, but checkers must be pure");
+    }
+
+    // With only this feature, Jiff reads and writes dates, but has no clock.
+    let without_clock = toml::Value::from(vec!["alloc"]);
+    for member in members("checkers").iter().filter(|member| dependencies(member).contains("jiff")) {
+        let jiff = &manifest(member)["dependencies"]["jiff"];
+        let has_defaults = jiff.get("default-features").and_then(toml::Value::as_bool).unwrap_or(true);
+        assert!(!has_defaults && jiff.get("features") == Some(&without_clock), "{member} has the clock of jiff");
     }
 }
 

@@ -173,7 +173,10 @@ fn refused_candidates_are_skipped() {
     assert_eq!(small.concurrency, 1, "later passes run too");
 
     let tried = search.tried.to_string();
-    assert!(search.tried.refused > 0 && tried.contains("refused (the first: `at 0ns: kill leader` needs"), "{tried}");
+    assert!(
+        search.tried.refused > 0 && tried.contains("not be run (the first: `at 0ns: kill leader` needs"),
+        "{tried}"
+    );
 }
 
 /// A runner that compares all candidates of a pass, and notes how many those were.
