@@ -35,7 +35,7 @@ pub struct Assumptions {
     pub quiet_time: Option<Duration>,
     /// True if a consumer polls a newly assigned log from its beginning, and not from a committed offset.
     pub polls_from_beginning: bool,
-    /// The first value of each key, where it is known. Reads of it are taken for reads of [`Assumptions::initial`].
+    /// The first value of each key, where it is known. [`Assumptions::initial`] stands for it in all operations.
     #[doc(hidden)]
     pub first_values: FxHashMap<String, Value>,
     /// True if the rules came as [`Parameters`]. Those define the model, so a read that they allow counts as checked.

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
+use std::slice;
 
 use grudge_checkers_core::profile::Profile;
 use grudge_checkers_history::{Event, Kind, Process, ReadError, Tape, is_false};
@@ -97,13 +98,15 @@ impl<'a> Canonical<'a> {
         }
 
         let Some(first) = self.assumptions.first_values.get(event.key.as_deref().unwrap_or_default()) else { return };
-        let found = match (event.f.as_str(), event.kind) {
-            ("read", Kind::Ok) => Some(&mut event.value),
-            ("cas", _) => event.value.get_mut(0),
-            _ => None,
+        let values = match (event.f.as_str(), &mut event.value) {
+            ("cas", Value::Array(pair)) => pair.as_mut_slice(),
+            ("read", value) if event.kind == Kind::Ok => slice::from_mut(value),
+            // The completion of a write need not repeat its value.
+            ("write", value) if event.kind == Kind::Invoke || !value.is_null() => slice::from_mut(value),
+            _ => &mut [],
         };
-        if let Some(found) = found.filter(|found| *found == first) {
-            *found = self.assumptions.initial.clone().unwrap_or_default();
+        for value in values.iter_mut().filter(|value| *value == first) {
+            *value = self.assumptions.initial.clone().unwrap_or_default();
         }
     }
 

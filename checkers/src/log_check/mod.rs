@@ -10,6 +10,7 @@ mod clocks;
 mod coarse;
 mod cycles;
 mod drawing;
+mod expiries;
 mod initial;
 mod inquiry;
 mod linearized;
@@ -122,12 +123,16 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     initial::set_writes(&mut log, &criterion, &assumptions, skew);
 
     let bounds = Bounds::from_now(&request.request.limits);
-    let (mut outcome, clock_offsets) = decide(&mut log, &criterion, &assumptions, request, skew, bounds);
+    let guess = visibility.as_ref().and_then(|visibility| visibility.guess.as_ref());
+    let Decision { mut outcome, clock_offsets } =
+        initial::decide_with_guess(guess, &assumptions, &criterion, bounds, |assumptions, bounds| {
+            decide(&mut log, &criterion, assumptions, request, skew, bounds)
+        });
     if outcome.lacks_values && !log.unused_columns().is_empty() {
         return Err(Refusal::NoValues(log.unused_columns().to_vec()));
     }
 
-    let decide_again = |log: &mut OperationLog| decide(log, &criterion, &assumptions, request, skew, bounds).0;
+    let decide_again = |log: &mut OperationLog| decide(log, &criterion, &assumptions, request, skew, bounds).outcome;
     let reconsidered = unlogged::reconsider(&outcome, &mut log, &criterion.profile(), skew, decide_again);
     let is_of_whole_log = reconsidered.is_none();
     outcome = reconsidered.unwrap_or(outcome);
@@ -137,7 +142,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
         outcome = Outcome::of(unknown(reason + rest, &log));
     }
 
-    if let Some(initial::Visibility { can_be_wrong, note, unexplained_values }) = visibility {
+    if let Some(initial::Visibility { can_be_wrong, note, unexplained_values, .. }) = visibility {
         if let Some(reason) = initial::doubt(&outcome.judgement.verdict, &criterion, &assumptions, can_be_wrong) {
             outcome = Outcome::of(unknown(reason, &log));
         }
@@ -161,8 +166,10 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     });
 
     let late_file = (outcome.is_invalid() && log.has_times()).then(|| log.note_on_late_file()).flatten();
+    let expiries = outcome.is_invalid().then(|| expiries::note(&log, &criterion)).flatten();
     let judgement = &mut outcome.judgement;
     judgement.notes.extend(late_file);
+    judgement.notes.extend(expiries);
     judgement.operations = judgement.operations.min(log.operation_count());
     let told = explanation.filter(|explanation| request.finds_skew || explanation.is_telling(skew));
     judgement.notes.extend(told.map(|explanation| explanation.to_string()));
@@ -202,7 +209,13 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     })
 }
 
-/// Returns the verdict as far as the times prove it, and the offsets of the clocks that fit it.
+/// A verdict, with the offsets of the clocks that fit it.
+struct Decision {
+    outcome: Outcome,
+    clock_offsets: Vec<ClockOffset>,
+}
+
+/// Returns the verdict as far as the times prove it.
 fn decide(
     log: &mut OperationLog,
     criterion: &Criterion,
@@ -210,7 +223,7 @@ fn decide(
     request: &LogRequest,
     skew: i64,
     bounds: Bounds,
-) -> (Outcome, Vec<ClockOffset>) {
+) -> Decision {
     // A model that goes by clients is one of clients that wait for their answers.
     let goes_by_times = criterion.profile().order == OrderUse::RealTime;
     let trust = if goes_by_times { ClientTrust::Proven } else { ClientTrust::Unrefuted };
@@ -228,7 +241,7 @@ fn decide(
         offsets = clocks::account_for(&trial, &mut outcome, &ClockQuestion { skew, bounds });
     }
     if !outcome.is_valid() || criterion.profile().order == OrderUse::Nothing {
-        return (outcome, offsets);
+        return Decision { outcome, clock_offsets: offsets };
     }
 
     let mut doubt = goes_by_times.then(|| coarse::all_overlap(log)).flatten();
@@ -240,7 +253,10 @@ fn decide(
     }
 
     outcome.judgement.notes.extend(coarse::note(log).filter(|_| goes_by_times));
-    doubt.map_or((outcome, offsets), |reason| (Outcome::of(unknown(reason, log)), Vec::new()))
+    match doubt {
+        Some(reason) => Decision { outcome: Outcome::of(unknown(reason, log)), clock_offsets: Vec::new() },
+        None => Decision { outcome, clock_offsets: offsets },
+    }
 }
 
 /// Returns what the log is judged by.

@@ -32,3 +32,32 @@ fn a_violation_within_the_skew_does_not_hide_a_later_one() {
     assert_ne!(exit_code(&doubtful), 1);
     assert_eq!(exit_code(&(doubtful + &stale_read("y", 5000, 500))), 1);
 }
+
+/// Checks rows of one client for sequential consistency, without knowing the initial values.
+fn sequential_with_unknown_initial(rows: &str) -> i32 {
+    let log = format!("process,type,f,value,start_ms,end_ms\n{rows}");
+    code(&check_piped(&["-", "--model", "sequential", "--unknown-initial"], log.as_bytes()))
+}
+
+#[test]
+fn a_value_that_is_read_before_it_is_written_may_be_the_initial_one_at_a_weak_level() {
+    assert_eq!(sequential_with_unknown_initial("0,ok,read,1,10,11\n0,ok,write,1,20,21\n0,ok,read,1,30,31\n"), 0);
+}
+
+#[test]
+fn no_guess_of_an_initial_value_excuses_two_early_values() {
+    let rows = "0,ok,read,1,10,11\n0,ok,read,2,20,21\n0,ok,write,1,30,31\n0,ok,write,2,40,41\n";
+    assert_eq!(sequential_with_unknown_initial(rows), 2);
+}
+
+#[test]
+fn a_violation_beside_releases_by_a_service_has_a_warning() {
+    for (releaser, has_warning) in [("service", true), ("bob", false)] {
+        let rows = format!("ann,ok,acquire,10,11\n{releaser},ok,release,20,21\nbob,ok,acquire,30,31\n");
+        let log = format!("process,type,f,start_ms,end_ms\n{rows}");
+
+        let output = check_piped(&["-", "--model", "owned-mutex"], log.as_bytes());
+        let said = text(&output.stdout);
+        assert_eq!((code(&output), said.contains("if those rows are expiries")), (1, has_warning), "{said}");
+    }
+}
