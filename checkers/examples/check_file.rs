@@ -32,7 +32,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             println!("invalid: {}", witness.reason);
             for event in &witness.events {
                 println!(
-                    "  {:>6}  client {}  {}  {}  {}",
+                    "  {:>6}  process {}  {}  {}  {}",
                     event.index, event.process, event.kind, event.f, event.value
                 );
             }

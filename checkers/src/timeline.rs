@@ -10,6 +10,7 @@ mod repairs;
 
 use std::fmt::Write as _;
 
+use grudge_checkers_core::mentions;
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_core::xml::escape;
 use grudge_checkers_history::{Event, Kind};
@@ -128,7 +129,7 @@ pub fn with_wrong_answer(witness: &Witness, checker: Option<Checker>, bands: &[B
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
          font-family=\"monospace\" font-size=\"13\" fill=\"currentColor\">\n<desc>{}</desc>{STYLE}\n{}</svg>\n",
-        escape(&cut(&witness.reason, 1000)),
+        escape(&cut(&mentions::as_clients(&witness.reason), 1000)),
         drawing.svg
     )
 }

@@ -42,6 +42,8 @@ pub struct Check {
     informational: bool,
     /// Set if a loss of writes that the test allows may explain a violation.
     is_excused_by_faults: bool,
+    /// Set if a user has written its sentences, which then stay as they are.
+    has_own_words: bool,
     method: CheckMethod,
     /// Each returns a reason if the history, though without a violation, proves nothing.
     doubts: Vec<fn(&History) -> Option<String>>,
@@ -164,7 +166,7 @@ impl Check {
         let diagnose = move |history: &PairedHistory<'_>| {
             Some(Diagnosis::unnamed(verdict(crate::users_code::run("check", || check(history.operations())))))
         };
-        Check::scoped(name, Scope::Any, diagnose).testing(Property::declared_by(name))
+        Check { has_own_words: true, ..Check::scoped(name, Scope::Any, diagnose).testing(Property::declared_by(name)) }
     }
 
     /// Creates the check of a workload that has none, so that its runs are not called valid.
@@ -221,6 +223,7 @@ impl Check {
             name,
             informational: false,
             is_excused_by_faults: false,
+            has_own_words: false,
             method,
             doubts: Vec::new(),
             has_final_reads: None,
@@ -308,6 +311,10 @@ impl Check {
 
         if let Some(scope) = scope {
             diagnosis = gate.admit(diagnosis, scope, passed_over);
+        }
+
+        if !self.has_own_words {
+            diagnosis.speak_of_clients();
         }
 
         let finding = self.informational || (self.is_excused_by_faults && follows_fault(&diagnosis.verdict, history));

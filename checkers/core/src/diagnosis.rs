@@ -11,6 +11,7 @@ use grudge_checkers_history::{History, Kind};
 use serde::{Deserialize, Serialize};
 
 pub use self::read_anomaly::ReadAnomaly;
+use crate::mentions;
 use crate::verdict::{Verdict, Witness};
 
 /// A verdict with the anomaly that the check has found, and with its measurements.
@@ -99,6 +100,17 @@ impl Diagnosis {
     #[must_use]
     pub fn detailed(detail: &str, witness: Witness) -> Diagnosis {
         Diagnosis { detail: Some(detail.to_owned()), ..Diagnosis::invalid(None, witness) }
+    }
+
+    /// Rewords all its sentences as [`mentions::as_clients`] does.
+    #[doc(hidden)]
+    pub fn speak_of_clients(&mut self) {
+        self.verdict.speak_of_clients();
+
+        let further = self.further.iter_mut().flatten().map(|violation| &mut violation.witness.reason);
+        for sentence in self.notes.iter_mut().chain(further) {
+            *sentence = mentions::as_clients(sentence);
+        }
     }
 
     /// Reports the first of these violations, and keeps the first of each other anomaly. It is valid if there are none.

@@ -1,9 +1,11 @@
 //! The clients and events that a sentence of a checker mentions, for readers who know them by other names.
+//!
+//! A checker names a client as a history does, by its `process`. Programs that use this library rely on that word.
 
 /// A phrase in a sentence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mention {
-    /// `client 3`, by its number in the column `process`. Errors about that column, and stored results, say `process 3`.
+    /// `process 3`, or `client 3` once the sentence is [reworded](as_clients).
     Process(u64),
     /// `event 7`
     Event(u64),
@@ -29,6 +31,15 @@ pub fn replace(sentence: &str, mut name: impl FnMut(Mention) -> Option<String>) 
         }
     }
     replaced
+}
+
+/// Turns `process 3` into `client 3`, for reports in which the nodes are processes, too.
+#[must_use]
+pub fn as_clients(sentence: &str) -> String {
+    replace(sentence, |mention| match mention {
+        Mention::Process(number) => Some(format!("client {number}")),
+        Mention::Event(_) | Mention::Events(..) => None,
+    })
 }
 
 /// Reads a phrase at the beginning of a text, and returns it with the rest.
@@ -69,5 +80,11 @@ mod tests {
         let sentence = r#"client 12 read "a \" process 1" of `event 2` (events 3 and 4), then event 5"#;
         let replaced = replace(sentence, |mention| Some(format!("{mention:?}")));
         assert_eq!(replaced, r#"Process(12) read "a \" process 1" of `event 2` (Events(3, 4)), then Event(5)"#);
+    }
+
+    #[test]
+    fn only_the_processes_of_a_history_become_clients() {
+        let reworded = as_clients(r#"process 12 read "process 1" in one process (event 3)"#);
+        assert_eq!(reworded, r#"client 12 read "process 1" in one process (event 3)"#);
     }
 }

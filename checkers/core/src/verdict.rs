@@ -95,6 +95,17 @@ impl Verdict {
         }
     }
 
+    /// Rewords its reason as [`mentions::as_clients`] does.
+    #[doc(hidden)]
+    pub fn speak_of_clients(&mut self) {
+        match self {
+            Verdict::Valid => {}
+            Verdict::Unknown { reason } | Verdict::Invalid { witness: Witness { reason, .. } } => {
+                *reason = mentions::as_clients(reason);
+            }
+        }
+    }
+
     fn rank(&self) -> u8 {
         match self {
             Verdict::Valid => 0,

@@ -270,5 +270,5 @@ impl LowerBounds {
 
 fn describe(read: &Operation<'_>, found: i128) -> String {
     let node = read.node().map_or_else(String::new, |node| format!(" at {node}"));
-    format!("client {} read {found}{node} ({})", read.process(), read.events())
+    format!("process {} read {found}{node} ({})", read.process(), read.events())
 }

@@ -69,7 +69,7 @@ impl<'h> Id<'h> {
 fn twice(first: &Operation<'_>, second: &Operation<'_>, id: &Value) -> Witness {
     let at = |operation: &Operation<'_>| {
         let node = operation.node().map_or_else(String::new, |node| format!(" at {node}"));
-        format!("client {}{node} ({})", operation.process(), operation.events())
+        format!("process {}{node} ({})", operation.process(), operation.events())
     };
     let reason = format!("the id {id} was generated twice: for {} and for {}", at(first), at(second));
     Witness::of(second.key(), reason, [*first, *second])

@@ -213,7 +213,7 @@ impl<O> SessionViolation<O> {
         let moved = moved.as_ref().map(operation).filter(|moved| moved.call > first.call);
         let earlier = before.describe(&first);
         let later = seen.describe(&then);
-        let mut reason = format!("{guarantee}: client {} {earlier}, and then {later}", then.process());
+        let mut reason = format!("{guarantee}: process {} {earlier}, and then {later}", then.process());
 
         if let Some(moved) = moved {
             let to = moved.completion.map_or(&Value::Null, |completion| &completion.value);

@@ -161,7 +161,7 @@ impl Guarantee {
         let other = record.calls[after].operation.process();
         match record.calls[before].session == record.calls[after].session {
             true => format!("{first}, and then {then}"),
-            false => format!("{first}, and then the same user as client {other} {then}"),
+            false => format!("{first}, and then the same user as process {other} {then}"),
         }
     }
 }

@@ -194,7 +194,7 @@ impl Ladder {
         let mut rungs = vec![(Level::Linearizable, linearizable), (Level::Sequential, sequential)];
 
         for (level, verdict) in guarantees.verdicts {
-            // A sequential order keeps the order of each process, not that among several of a user.
+            // A sequential order keeps the order of each client, not that among several of a user.
             let implied = follows && (level != Level::MonotonicPerUser || !record.has_users);
             rungs.push((level, if implied { Verdict::Valid } else { verdict }));
         }
@@ -241,7 +241,7 @@ impl Ladder {
     }
 }
 
-/// `monotonic reads: broken: client 1 read …`
+/// `monotonic reads: broken: process 1 read …`
 impl fmt::Display for Rung {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.level.words())?;

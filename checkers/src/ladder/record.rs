@@ -191,7 +191,7 @@ impl<'h> RegisterRecord<'h> {
 
     /// Describes a call with its process.
     pub(super) fn describe(&self, call: usize) -> String {
-        format!("client {} {}", self.calls[call].operation.process(), self.describe_effect(call))
+        format!("process {} {}", self.calls[call].operation.process(), self.describe_effect(call))
     }
 
     /// Makes a counterexample of the calls.

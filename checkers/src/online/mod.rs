@@ -309,7 +309,7 @@ impl ShownOperation {
         Operation { invoke, completion, call: self.call, ret: self.ret }
     }
 
-    /// Describes the operation: `client 1 read 7 at n2 (events 4 and 5)`.
+    /// Describes the operation: `process 1 read 7 at n2 (events 4 and 5)`.
     fn describe(&self) -> String {
         let operation = self.operation();
         let value = match operation.f() {
@@ -329,7 +329,7 @@ impl ShownOperation {
 
         let unknown = if operation.outcome() == Outcome::Ok { "" } else { ", with unknown outcome," };
         let node = operation.node().map_or_else(String::new, |node| format!(" at {node}"));
-        format!("client {} {did}{unknown}{node} ({})", operation.process(), operation.events())
+        format!("process {} {did}{unknown}{node} ({})", operation.process(), operation.events())
     }
 }
 

@@ -196,7 +196,7 @@ fn the_last_reads_of_a_counter_are_its_sum() {
     assert_valid("pn-counter", &format!("{changes} 1 read null 3\n 0 read null 3"));
     assert_invalid(
         "pn-counter",
-        "client 0 (events 8 and 9) found 5",
+        "process 0 (events 8 and 9) found 5",
         &format!("{changes} 1 read null 3\n 0 read null 5"),
     );
 

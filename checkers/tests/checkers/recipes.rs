@@ -11,7 +11,7 @@ fn acquire(number: u8, more: &str) -> String {
 #[test]
 fn holds_conflict_only_while_both_are_proven() {
     let both = acquire(1, "") + &acquire(2, "") + "2 prove 2;";
-    expect("holds", &format!("{both} 1 prove 1"), "while it was held by client 1");
+    expect("holds", &format!("{both} 1 prove 1"), "while it was held by process 1");
     expect("holds", &format!("{both} 1 prove 1 !"), "valid");
     expect("holds", &format!("{} 1 prove 1 ( 1; {} 1 ); 2 prove 2", acquire(1, ""), acquire(2, "")), "valid");
 }
@@ -28,7 +28,7 @@ fn readers_share_a_lock_and_exclude_a_writer() {
 fn a_semaphore_admits_its_permits() {
     let three = [1, 2, 3].map(|number| acquire(number, r#","permits":2"#)).concat() + "1 prove 1; 2 prove 2;";
     expect("holds", &three, "valid");
-    expect("holds", &(three + "3 prove 3"), "and client 2");
+    expect("holds", &(three + "3 prove 3"), "and process 2");
 }
 
 #[test]

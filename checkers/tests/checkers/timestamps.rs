@@ -64,7 +64,7 @@ fn a_stale_read_is_found() {
         SNAPSHOT,
         &[one.clone(), two.clone(), stale],
         "invalid",
-        "client 2 read x = 1 at timestamp 30 (events 4 and 5), although client 1 wrote 2 at timestamp 20 (events \
+        "process 2 read x = 1 at timestamp 30 (events 4 and 5), although process 1 wrote 2 at timestamp 20 (events \
          2 and 3)",
     );
 
@@ -74,7 +74,7 @@ fn a_stale_read_is_found() {
         "rw-register:strict-snapshot-isolation+timestamps",
         &[one, two, old],
         "invalid",
-        "client 2 began (events 4 and 5) after client 1 had ended at timestamp 20 (events 2 and 3), but read the \
+        "process 2 began (events 4 and 5) after process 1 had ended at timestamp 20 (events 2 and 3), but read the \
          state at 19",
     );
 }
@@ -87,14 +87,14 @@ fn a_lost_update_is_found() {
         SNAPSHOT,
         &both,
         "invalid",
-        "lost update: client 0 wrote x at timestamp 10 (events 0 and 1), and client 1 did at 20 (events 2 and 3), \
+        "lost update: process 0 wrote x at timestamp 10 (events 0 and 1), and process 1 did at 20 (events 2 and 3), \
          with a snapshot taken at 6, which does not have the first write",
     );
     assert_says(
         SERIAL,
         &both,
         "invalid",
-        "client 1 read x = null before its commit at timestamp 20 (events 2 and 3), although client 0 wrote 1 at \
+        "process 1 read x = null before its commit at timestamp 20 (events 2 and 3), although process 0 wrote 1 at \
          timestamp 10 (events 0 and 1)",
     );
 }
@@ -107,7 +107,7 @@ fn a_fractured_read_is_found() {
         SNAPSHOT,
         &[both, half.clone()],
         "invalid",
-        "client 1 read y = null at timestamp 20 (events 2 and 3), although client 0 wrote 1 at timestamp 10 \
+        "process 1 read y = null at timestamp 20 (events 2 and 3), although process 0 wrote 1 at timestamp 10 \
          (events 0 and 1)",
     );
 
@@ -117,8 +117,8 @@ fn a_fractured_read_is_found() {
         SNAPSHOT,
         &[lost.clone(), half.clone()],
         "invalid",
-        "client 1 read y = null at timestamp 20 (events 2 and 3), although client 0 wrote 1 (event 0, not \
-         answered) at timestamp 20 or before, since client 1 read what it had written (events 2 and 3)",
+        "process 1 read y = null at timestamp 20 (events 2 and 3), although process 0 wrote 1 (event 0, not \
+         answered) at timestamp 20 or before, since process 1 read what it had written (events 2 and 3)",
     );
 
     let none = (json!([["r", "x", null], ["r", "y", null]]), ok(None, 20));
@@ -134,7 +134,7 @@ fn a_read_of_the_future_is_found() {
         SNAPSHOT,
         &[write.clone(), read.clone()],
         "invalid",
-        "client 1 read x = 1 at timestamp 10 (events 2 and 3), but client 0 wrote 1 at timestamp 20 (events 0 and \
+        "process 1 read x = 1 at timestamp 10 (events 2 and 3), but process 0 wrote 1 at timestamp 20 (events 0 and \
          1), which is later",
     );
 
@@ -145,7 +145,7 @@ fn a_read_of_the_future_is_found() {
     assert_eq!(
         verdict.reason(),
         Some(
-            "client 0 committed at timestamp 20 (events 0 and 3), but client 1 read what it wrote to x at timestamp \
+            "process 0 committed at timestamp 20 (events 0 and 3), but process 1 read what it wrote to x at timestamp \
          10 (events 1 and 2)"
         )
     );
@@ -159,7 +159,7 @@ fn a_read_of_an_aborted_write_is_found() {
         SNAPSHOT,
         &[write, read],
         "invalid",
-        "client 1 read x = 1 at timestamp 10 (events 2 and 3), which client 0 wrote in a transaction that failed \
+        "process 1 read x = 1 at timestamp 10 (events 2 and 3), which process 0 wrote in a transaction that failed \
          (events 0 and 1)",
     );
 }
@@ -173,28 +173,28 @@ fn list_reads_reveal_missing_appends() {
         LISTS,
         &[both.clone().as_slice(), &[read(json!([1]), 30)]].concat(),
         "invalid",
-        "client 2 read x = [1] at timestamp 30 (events 4 and 5), although client 1 appended 2 at timestamp 20 \
+        "process 2 read x = [1] at timestamp 30 (events 4 and 5), although process 1 appended 2 at timestamp 20 \
          (events 2 and 3)",
     );
     assert_says(
         LISTS,
         &[both.clone().as_slice(), &[read(json!([2]), 30)]].concat(),
         "invalid",
-        "of x, client 0 appended 1 at timestamp 10 (events 0 and 1), then client 1 appended 2 at timestamp 20 \
-         (events 2 and 3), and client 2 read [2] (events 4 and 5), without the first of them",
+        "of x, process 0 appended 1 at timestamp 10 (events 0 and 1), then process 1 appended 2 at timestamp 20 \
+         (events 2 and 3), and process 2 read [2] (events 4 and 5), without the first of them",
     );
     assert_says(
         LISTS,
         &[both.clone().as_slice(), &[read(json!([2, 1]), 30)]].concat(),
         "invalid",
-        "client 2 read x = [2 1] at timestamp 30 (events 4 and 5), although client 1 appended 2 at timestamp 20 \
+        "process 2 read x = [2 1] at timestamp 30 (events 4 and 5), although process 1 appended 2 at timestamp 20 \
          (events 2 and 3), after 1",
     );
     assert_says(
         LISTS,
         &[both.clone().as_slice(), &[read(json!([1, 2]), 30), read(json!([2]), 25)]].concat(),
         "invalid",
-        "client 3 read x = [2] at timestamp 25 (events 6 and 7), but client 2 read [1 2] (events 4 and 5), \
+        "process 3 read x = [2] at timestamp 25 (events 6 and 7), but process 2 read [1 2] (events 4 and 5), \
              and neither is the beginning of the other",
     );
     assert_says(LISTS, &[both.as_slice(), &[read(json!([1, 2]), 30), read(json!([]), 9)]].concat(), "valid", "");

@@ -248,9 +248,9 @@ fn a_stale_read_breaks_the_session_and_strict_levels() {
     let Verdict::Invalid { witness } = verdict(&history, "rw-register") else { panic!("it is stale") };
     assert_eq!(
         witness.reason,
-        "T3 read x = 1, which T1 wrote, and T2 wrote it, too; client 0 ran T1 before T2; client 0 ran T2 before T3: no \
-         order explains this. T1 is [w x 1] of client 0 (events 0 and 1); T2 is [w x 2] of client 0 (events 2 and 3); T3 \
-         is [r x 1] of client 0 (events 4 and 5)"
+        "T3 read x = 1, which T1 wrote, and T2 wrote it, too; process 0 ran T1 before T2; process 0 ran T2 before T3: no \
+         order explains this. T1 is [w x 1] of process 0 (events 0 and 1); T2 is [w x 2] of process 0 (events 2 and 3); T3 \
+         is [r x 1] of process 0 (events 4 and 5)"
     );
     assert_eq!(witness.events.len(), 6);
 }

@@ -116,7 +116,7 @@ fn orders(explainer: &TxnExplainer<'_>, facts: &Facts, level: Isolation, shown: 
             Scope::RealTime if process(one) != process(other) => {
                 format!("T{} returned before T{} was invoked", one + 1, other + 1)
             }
-            _ => format!("client {} ran T{} before T{}", process(one), one + 1, other + 1),
+            _ => format!("process {} ran T{} before T{}", process(one), one + 1, other + 1),
         });
     }
 

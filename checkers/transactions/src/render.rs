@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use grudge_checkers_core::mentions;
 use grudge_checkers_core::xml::escape;
 
 use super::report::{Cycle, Shown, Step};
@@ -19,7 +20,7 @@ impl Cycle {
         for (from, step) in self.steps.iter().enumerate() {
             let to = (from + 1) % self.steps.len();
             let relation = step.relation;
-            let words = &step.words;
+            let words = mentions::as_clients(&step.words);
             writeln!(dot, "  T{} -> T{} [label={relation:?} tooltip={words:?}]", from + 1, to + 1)
                 .expect("writing to a string cannot fail");
         }
@@ -164,7 +165,7 @@ fn draw_step(svg: &mut String, step: &Step, from: &Row<'_>, to: &Row<'_>, bend: 
         svg,
         "<path d=\"M{start} {bottom}{route}V{top}m-5-8 5 8 5-8\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\">\
          <title>{}</title></path>\n<text x=\"{}\" y=\"{y}\" fill=\"{colour}\">{}{key}</text>",
-        escape(&step.words),
+        escape(&mentions::as_clients(&step.words)),
         x + CHAR_WIDTH,
         step.relation
     );

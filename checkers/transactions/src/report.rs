@@ -183,7 +183,7 @@ fn cycle(explainer: &TxnExplainer<'_>, cited: &CitedTxns, shown_steps: &[usize],
         let other = if is_next_shown { name(place + 1) } else { "the next".to_owned() };
         let words = match relation {
             Dependency::Process => {
-                format!("client {} ran {one} before {other}", explainer.store.process_name(from))
+                format!("process {} ran {one} before {other}", explainer.store.process_name(from))
             }
             Dependency::RealTime => {
                 let ret = cited.index(explainer.store.txns[from as usize].ret);
@@ -253,7 +253,7 @@ impl CitedTxns {
                 NEVER => format!("event {call}"),
                 ret => format!("events {call} and {}", self.index(ret)),
             };
-            format!("T{} is [{text}] of client {process} ({events})", number + 1)
+            format!("T{} is [{text}] of process {process} ({events})", number + 1)
         };
 
         let mut descriptions = self.txns.iter().enumerate().map(one).collect::<Vec<_>>().join("; ");
@@ -270,7 +270,7 @@ pub(super) fn duplicate_write(write: &DuplicateWrite, store: &TxnStore, tape: &d
     let key = store.show_key(write.key);
     let value = store.codes.show(write.value);
     let [one, other] = write.by.map(|txn| {
-        format!("client {} at event {}", store.process_name(txn), cited.index(store.txns[txn as usize].call))
+        format!("process {} at event {}", store.process_name(txn), cited.index(store.txns[txn as usize].call))
     });
 
     format!(

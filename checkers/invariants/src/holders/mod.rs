@@ -270,7 +270,7 @@ fn describe(operation: &Operation<'_>) -> String {
         ("release", Outcome::Ok) => "released".to_owned(),
         (f, _) => format!("failed to {f} ({error})"),
     };
-    format!("client {} {did}{node}{token} ({})", operation.process(), operation.events())
+    format!("process {} {did}{node}{token} ({})", operation.process(), operation.events())
 }
 
 #[cfg(test)]
@@ -284,7 +284,7 @@ mod tests {
         check(&history)
     }
 
-    /// Process 0 acquires with token 1 and proves, and client 1 acquires with token 2 meanwhile.
+    /// Process 0 acquires with token 1 and proves, and process 1 acquires with token 2 meanwhile.
     const BOTH: &str = "0,invoke,acquire,x,,\n0,ok,acquire,x,1,\n0,invoke,prove,x,1,\n1,invoke,acquire,x,,\n\
                         1,ok,acquire,x,2,\n0,ok,prove,x,1,\n";
 
@@ -303,8 +303,8 @@ mod tests {
         let fenced = reason("0,invoke,prove,x,1,\n0,fail,prove,x,1,lost\n1,invoke,prove,x,2,\n1,ok,prove,x,2,\n");
         assert_eq!(
             fenced,
-            "an expired holder was fenced off: client 0 acquired with token 1 (events 0 and 1), and client 1 acquired \
-             with token 2 (events 3 and 4); after that client 0 failed to prove (lost) with token 1 (events 6 and \
+            "an expired holder was fenced off: process 0 acquired with token 1 (events 0 and 1), and process 1 acquired \
+             with token 2 (events 3 and 4); after that process 0 failed to prove (lost) with token 1 (events 6 and \
              7). Of 2 lock holders, 1 had not released when another acquired (fenced off later: 1, succeeded later: 0, still \
              working: 0, unanswered: 0, idle: 0)"
         );
@@ -313,8 +313,8 @@ mod tests {
     #[test]
     fn two_served_holders_violate_exclusion() {
         let served = reason("0,invoke,prove,x,1,\n0,ok,prove,x,1,\n");
-        assert!(served.starts_with("two holders at once: client 0 acquired with token 1"), "{served}");
-        assert!(served.contains("after that client 0 made a fenced write with token 1 (events 6 and 7)"), "{served}");
+        assert!(served.starts_with("two holders at once: process 0 acquired with token 1"), "{served}");
+        assert!(served.contains("after that process 0 made a fenced write with token 1 (events 6 and 7)"), "{served}");
         assert!(served.contains("fenced off later: 0, succeeded later: 1"), "{served}");
 
         let released = reason("0,invoke,release,x,1,\n0,ok,release,x,1,\n");
@@ -327,7 +327,7 @@ mod tests {
     fn a_holder_without_an_answer_is_unanswered() {
         let lost = reason("0,invoke,prove,x,1,\n0,info,prove,x,1,connection-lost\n");
         assert!(lost.starts_with("an expired holder came back and got no answer"), "{lost}");
-        assert!(lost.contains("after that client 0 failed to prove (connection-lost)"), "{lost}");
+        assert!(lost.contains("after that process 0 failed to prove (connection-lost)"), "{lost}");
         assert!(lost.contains("unanswered: 1, idle: 0"), "{lost}");
         let silent = reason("");
         assert!(silent.starts_with("a holder had expired and did nothing more"), "{silent}");

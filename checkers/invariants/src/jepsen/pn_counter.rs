@@ -50,7 +50,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>], assumptions: &Assumptions)
         let events = read.operation.events();
         let process = read.operation.process();
         let found = read.amount;
-        let reason = format!("the last read of client {process} ({events}) found {found}; {}", possible.describe());
+        let reason = format!("the last read of process {process} ({events}) found {found}; {}", possible.describe());
         WorkloadViolation { name: ViolationName::Detail("impossible sum"), reason, shown: vec![*read.operation] }
     });
 

@@ -38,5 +38,5 @@ pub(super) fn precedes(first: &Operation<'_>, second: &Operation<'_>) -> bool {
 
 /// Formats an operation's process and events, for a sentence.
 pub(super) fn named(operation: &Operation<'_>) -> String {
-    format!("client {} ({})", operation.process(), operation.events())
+    format!("process {} ({})", operation.process(), operation.events())
 }

@@ -104,7 +104,7 @@ fn last_read<'h>(reads: &[Operation<'h>]) -> Option<(Operation<'h>, HashSet<Stri
 impl MissingElement<'_> {
     fn witness(self, history: &PairedHistory<'_>) -> Witness {
         let MissingElement { key, element, read: last } = self;
-        let node = last.node().map_or_else(|| format!("by client {}", last.process()), |node| format!("at {node}"));
+        let node = last.node().map_or_else(|| format!("by process {}", last.process()), |node| format!("at {node}"));
         let known = match (element.added.outcome(), &element.shown) {
             (Outcome::Info, Some(shown)) => format!("was shown by the read of {}", shown.events()),
             _ => format!("was added and acknowledged ({})", element.added.events()),

@@ -49,7 +49,7 @@ pub(super) fn explain<'t>(told: &ToldCalls<'_>, selected: &'t SelectedEvents) ->
 
         match explainer.failed_source() {
             Some(failed) => {
-                let write = format!("the failed write of {} by client {}", failed.invoke.value, failed.process());
+                let write = format!("the failed write of {} by process {}", failed.invoke.value, failed.process());
                 let reason = format!("{reason}; or else {write} ({}) has taken effect", failed.events());
                 Explanation { reason, mentioned: Some(failed) }
             }
@@ -124,7 +124,7 @@ impl<'t> Explainer<'_, 't> {
         let later = later.and_then(|(later, effect)| Some((self.selected.at(later.start, later.ret)?, effect)));
         let (rest, mentioned) = match (later, self.failed_write(&text, call.end)) {
             (_, Some(failed)) => {
-                (format!("the {} of {text} by client {} had failed", failed.f(), failed.process()), Some(failed))
+                (format!("the {} of {text} by process {} had failed", failed.f(), failed.process()), Some(failed))
             }
             (Some((later, effect)), None) => (format!("{} only after that", describe(&later, &effect)), Some(later)),
             (None, None) => (format!("no operation invoked before it returned can have produced {text}"), None),
@@ -306,14 +306,14 @@ impl<'t> Explainer<'_, 't> {
     }
 
     fn short(&self, at: usize) -> String {
-        format!("[client {}: {}]", self.operations[at].process(), self.told.narrator.effect(at))
+        format!("[process {}: {}]", self.operations[at].process(), self.told.narrator.effect(at))
     }
 }
 
 /// Describes an operation for the user: its process, its effect, its node and its events.
 pub(super) fn describe(operation: &Operation<'_>, effect: &str) -> String {
     let node = operation.node().map_or_else(String::new, |node| format!(" at {node}"));
-    format!("client {} {effect}{node} ({})", operation.process(), operation.events())
+    format!("process {} {effect}{node} ({})", operation.process(), operation.events())
 }
 
 /// Searches breadth first from each operation, in the order of the edges, so that the result is deterministic.

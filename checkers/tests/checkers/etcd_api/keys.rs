@@ -51,7 +51,7 @@ fn a_counterexample_names_the_request_the_answer_and_the_expectation() {
     assert_eq!(
         diagnosis.verdict.reason(),
         Some(
-            "client 0 sent `range` {} (events 2 and 3) and got 2 as `range.pairs[0].puts`, but the model has 1 \
+            "process 0 sent `range` {} (events 2 and 3) and got 2 as `range.pairs[0].puts`, but the model has 1 \
              after its revision number 2"
         )
     );

@@ -67,7 +67,7 @@ fn a_counterexample_names_the_request_the_answer_and_the_expectation() {
     script.ask(A, 14, read, answer);
     assert_eq!(
         script.diagnose().verdict.reason(),
-        Some("client 0 sent `get-data` of /t (events 14 and 15) and got 2 as `cversion`, but the model expected 3")
+        Some("process 0 sent `get-data` of /t (events 14 and 15) and got 2 as `cversion`, but the model expected 3")
     );
 }
 

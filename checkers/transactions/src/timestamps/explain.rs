@@ -43,28 +43,28 @@ fn elements(version: &ObjectVersion) -> String {
     version.elements.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
-/// Describes a read: `client 1 read x = 1 at timestamp 20 (events 4 and 5)`.
+/// Describes a read: `process 1 read x = 1 at timestamp 20 (events 4 and 5)`.
 fn read(object: &Object, found: &str, reading: &VersionRead) -> String {
     let when = match reading.commit {
         Some(commit) => format!("before its commit at timestamp {commit}"),
         None => format!("at timestamp {}", reading.at),
     };
     let VersionRead { by, .. } = reading;
-    format!("client {} read {} = {found} {when} ({})", by.process, object.name.name(), by.events())
+    format!("process {} read {} = {found} {when} ({})", by.process, object.name.name(), by.events())
 }
 
-/// Describes a write, and returns the transactions that show it: `client 0 wrote 2 at timestamp 15 (events 2 and 3)`.
+/// Describes a write, and returns the transactions that show it: `process 0 wrote 2 at timestamp 15 (events 2 and 3)`.
 fn written(store: &VersionStore, version: &ObjectVersion) -> (String, Vec<TxnRef>) {
     let ObjectVersion { by, at, .. } = version;
     let wrote = if store.kind == Kind::ListAppend { "appended" } else { "wrote" };
-    let what = format!("client {} {wrote} {}", by.process, elements(version));
+    let what = format!("process {} {wrote} {}", by.process, elements(version));
     match store.unanswered.get(&version.txn).filter(|_| !version.is_known) {
         None => (format!("{what} at timestamp {at} ({})", by.events()), vec![by.clone()]),
         Some(known) => {
             let mut shown = vec![by.clone()];
             shown.extend(known.because.iter().cloned());
             let seen = known.seen.as_ref().map_or_else(String::new, |(_, reading)| {
-                format!(", since client {} read what it had written ({})", reading.by.process, reading.by.events())
+                format!(", since process {} read what it had written ({})", reading.by.process, reading.by.events())
             });
             (format!("{what} ({}, not answered) at timestamp {at} or before{seen}", by.events()), shown)
         }
@@ -126,7 +126,7 @@ pub(super) fn unexpected_value(
 
 /// Reports a read of a failed transaction's write.
 fn aborted(what: &str, reader: &TxnRef, by: &TxnRef) -> TimestampViolation {
-    let reason = format!("{what}, which client {} wrote in a transaction that failed ({})", by.process, by.events());
+    let reason = format!("{what}, which process {} wrote in a transaction that failed ({})", by.process, by.events());
     TimestampViolation::new(reason, [reader.clone(), by.clone()])
 }
 
@@ -147,7 +147,7 @@ pub(super) fn diverging_lists(object: &Object, found: &[Value], reading: &Versio
     let what = read(object, &state(Kind::ListAppend, found), reading);
     let known = list(object.list.iter().map(ToString::to_string));
     let (whose, other) = match &object.longest {
-        Some(by) => (format!("client {} read {known} ({})", by.process, by.events()), Some(by.clone())),
+        Some(by) => (format!("process {} read {known} ({})", by.process, by.events()), Some(by.clone())),
         None => (format!("the commits make it {known}"), None),
     };
 
@@ -164,7 +164,7 @@ pub(super) fn partial_append(
 ) -> TimestampViolation {
     let ObjectVersion { by, .. } = version;
     let reason = format!(
-        "client {} read {} = {} ({}), which is only a part of what client {} did there: it appended {} ({})",
+        "process {} read {} = {} ({}), which is only a part of what process {} did there: it appended {} ({})",
         reading.by.process,
         name.name(),
         state(Kind::ListAppend, found),
@@ -192,7 +192,7 @@ pub(super) fn out_of_order(
         Some(ObjectVersion { by, at, .. }) => {
             shown.push(by.clone());
             let behind = found.get(end).map_or_else(String::new, |next| format!(", after {next}, which is behind it"));
-            format!("client {} appended {element} at timestamp {at} ({}){behind}", by.process, by.events())
+            format!("process {} appended {element} at timestamp {at} ({}){behind}", by.process, by.events())
         }
         None => format!("no transaction had left {element} there"),
     };
@@ -214,7 +214,7 @@ pub(super) fn order_differs(
     let known = list(object.list.iter().map(ToString::to_string));
     let reader = object.longest.as_ref().map_or_else(String::new, |by| {
         let how = if before.length.is_some() { "in another order" } else { "without the first of them" };
-        format!(", and client {} read {known} ({}), {how}", by.process, by.events())
+        format!(", and process {} read {known} ({}), {how}", by.process, by.events())
     });
     TimestampViolation::new(format!("of {}, {one}, then {other}{reader}", object.name.name()), shown)
 }
@@ -230,7 +230,7 @@ pub(super) fn lost_update(
     let other = &version.by;
     let name = object.name.name();
     let reason = format!(
-        "lost update: client {} wrote {name} at timestamp {} ({}), and client {} did at {} ({}), with a snapshot \
+        "lost update: process {} wrote {name} at timestamp {} ({}), and process {} did at {} ({}), with a snapshot \
          taken at {snapshot}, which does not have the first write",
         one.process,
         before.at,
@@ -248,7 +248,7 @@ pub(super) fn never_committed(object: &Object, version: &ObjectVersion, by: &Txn
     let who = reader.as_ref().map_or(by, |reader| reader);
     let name = object.name.name();
     let reason = format!(
-        "client {} read {name} = {} ({}), which client {} did not leave there ({})",
+        "process {} read {name} = {} ({}), which process {} did not leave there ({})",
         who.process,
         elements(version),
         who.events(),
@@ -266,14 +266,14 @@ pub(super) fn committed_too_late(
     latest: Time,
     by: &TxnRef,
 ) -> TimestampViolation {
-    let what = format!("client {} committed at timestamp {at} ({})", by.process, by.events());
+    let what = format!("process {} committed at timestamp {at} ({})", by.process, by.events());
     let reason = match &known.seen {
         Some((key, reading)) if reading.at < at => {
             let reader = &reading.by;
             let name = objects[*key as usize].name.name();
             let process = reader.process;
             let events = reader.events();
-            format!("{what}, but client {process} read what it wrote to {name} at timestamp {} ({events})", reading.at)
+            format!("{what}, but process {process} read what it wrote to {name} at timestamp {} ({events})", reading.at)
         }
         _ => format!("{what}, but what others read shows that it had committed by {latest}"),
     };
@@ -285,7 +285,7 @@ pub(super) fn committed_too_early(known: &UnansweredTxn, latest: Time, after: &T
     let one = &known.by;
     let other = &after.by;
     let reason = format!(
-        "what others read shows that client {} committed by timestamp {latest} ({}), but it began after client {} \
+        "what others read shows that process {} committed by timestamp {latest} ({}), but it began after process {} \
          had ended at {} ({})",
         one.process,
         one.events(),
@@ -306,7 +306,7 @@ pub(super) fn stale_state(reading: &VersionRead, after: &TxnEnd) -> TimestampVio
     };
 
     let reason = format!(
-        "client {} began ({}) after client {} had ended at timestamp {before} ({}), but {but}",
+        "process {} began ({}) after process {} had ended at timestamp {before} ({}), but {but}",
         by.process,
         by.events(),
         other.process,
@@ -327,7 +327,7 @@ pub(super) fn internal(
     let own = own.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
     let name = object.name.name();
     let found = state(kind, found);
-    let reason = format!("client {} read {name} = {found} after it had {wrote} {own} ({})", by.process, by.events());
+    let reason = format!("process {} read {name} = {found} after it had {wrote} {own} ({})", by.process, by.events());
     TimestampViolation::new(reason, [by.clone()])
 }
 
@@ -343,7 +343,7 @@ pub(super) fn unrepeatable(
     let one = state(kind, one);
     let other = state(kind, other);
     let reason =
-        format!("client {} read {name} = {one}, then {other} in one transaction ({})", by.process, by.events());
+        format!("process {} read {name} = {one}, then {other} in one transaction ({})", by.process, by.events());
     TimestampViolation::new(reason, [by.clone()])
 }
 
@@ -352,7 +352,7 @@ pub(super) fn snapshot_after_commit(by: &TxnRef, snapshot: Time, commit: Time) -
     let process = by.process;
     let events = by.events();
     let reason =
-        format!("client {process} took its snapshot at timestamp {snapshot}, after its commit at {commit} ({events})");
+        format!("process {process} took its snapshot at timestamp {snapshot}, after its commit at {commit} ({events})");
     TimestampViolation::new(reason, [by.clone()])
 }
 
@@ -366,7 +366,7 @@ pub(super) fn repeated_value(object: &Object, value: Option<&CompactValue>) -> S
 /// Explains that equal commit times leave the order of two transactions undecided.
 pub(super) fn same_time(object: &Object, one: &TxnRef, other: &TxnRef, at: Time) -> String {
     format!(
-        "key {}: the transactions of client {} ({}) and of client {} ({}) both committed at timestamp {at}, so \
+        "key {}: the transactions of process {} ({}) and of process {} ({}) both committed at timestamp {at}, so \
          which came first is not known",
         object.name.name(),
         one.process,
@@ -381,14 +381,14 @@ pub(super) fn unknown_writer(object: &Object, found: &[Value], reading: &Version
     let name = object.name.name();
     let by = &reading.by;
     let found = found.last().map_or_else(|| "null".to_owned(), ToString::to_string);
-    let who = format!("client {} read {found} ({})", by.process, by.events());
+    let who = format!("process {} read {found} ({})", by.process, by.events());
     format!("key {name}: {who}, which may be of a transaction that was lost and of which nobody knows what it wrote")
 }
 
 /// Explains that the search for an indeterminate transaction's commit time was given up.
 pub(super) fn no_commit_time(by: &TxnRef) -> String {
     format!(
-        "the answer of client {} was lost ({}), and no time was found at which it can have committed",
+        "the answer of process {} was lost ({}), and no time was found at which it can have committed",
         by.process,
         by.events()
     )

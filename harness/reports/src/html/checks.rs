@@ -3,6 +3,7 @@
 use grudge_checkers::checker::Checker;
 use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::history::{Event, History, Kind};
+use grudge_checkers::mentions;
 use grudge_checkers::timeline::{self, Band};
 use grudge_checkers::transactions::{self, Cycle, Promise};
 use grudge_checkers::verdict::{Verdict, Witness};
@@ -166,13 +167,13 @@ fn cycle(record: &CheckRecord) -> Option<(Cycle, String)> {
     let finding = all.into_iter().flatten().find(|finding| finding.anomaly.to_string() == anomaly)?;
 
     // The recorded reason may begin the cycle at another transaction, and so number them otherwise.
-    Some((finding.cycle?, finding.reason))
+    Some((finding.cycle?, mentions::as_clients(&finding.reason)))
 }
 
 fn dependencies(cycle: &Cycle) -> Markup {
     html! {
         div.wide.fitted.cycle tabindex="0" { (PreEscaped(cycle.svg())) }
-        ol { @for step in &cycle.steps { li { b { (step.relation) } ": " (sentence(&step.words)) "." } } }
+        ol { @for step in &cycle.steps { li { b { (step.relation) } ": " (sentence(&mentions::as_clients(&step.words))) "." } } }
         p.quiet { (RELATIONS) }
     }
 }

@@ -97,7 +97,7 @@ impl<'c> Finding<'c> {
         let node = operation.node().map(|node| format!(" to {node}")).unwrap_or_default();
 
         let reason = format!(
-            "client {} sent {}{node} ({}) and got {}, but {expected}",
+            "process {} sent {}{node} ({}) and got {}, but {expected}",
             operation.process(),
             request(call),
             operation.events(),

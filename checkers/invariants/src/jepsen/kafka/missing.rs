@@ -69,7 +69,7 @@ pub(super) fn unseen<'a, 'h>(
         };
 
         let reason = format!(
-            "unseen: {value} was sent to {key} ({}) and never polled, although client {} polled until nothing came ({})",
+            "unseen: {value} was sent to {key} ({}) and never polled, although process {} polled until nothing came ({})",
             sent.events(),
             poll.process(),
             poll.events()

@@ -96,7 +96,8 @@ impl<'h> Position<'h> {
             }
         };
 
-        let reason = format!("{anomaly}: client {} polled {before} {value} ({}); {how}", poll.process(), poll.events());
+        let reason =
+            format!("{anomaly}: process {} polled {before} {value} ({}); {how}", poll.process(), poll.events());
         let shown = earlier.into_iter().chain([poll]).collect();
         WorkloadViolation { name: ViolationName::Anomaly(anomaly), reason, shown }
     }

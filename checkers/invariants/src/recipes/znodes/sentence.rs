@@ -81,7 +81,7 @@ fn report<'h>(
     causes: &[Operation<'h>],
 ) -> Stop {
     let reason = format!(
-        "client {} sent {sent} ({}) and got {got}, but the model expected {expected}",
+        "process {} sent {sent} ({}) and got {got}, but the model expected {expected}",
         operation.process(),
         operation.events()
     );

@@ -19,7 +19,7 @@ impl GraphSearch<'_> {
             let operation = &operations[*at];
             let did = self.objects.describe(ops[*at]).unwrap_or_else(|| format!("called `{}`", operation.f()));
             let of_key = operation.key().filter(|_| key.is_none()).map(|key| format!(" on key `{key}`"));
-            format!("client {} {did}{} ({})", operation.process(), of_key.unwrap_or_default(), operation.events())
+            format!("process {} {did}{} ({})", operation.process(), of_key.unwrap_or_default(), operation.events())
         });
         let deeds = deeds.collect::<Vec<_>>().join("; ");
 

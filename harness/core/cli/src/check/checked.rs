@@ -8,6 +8,7 @@ use grudge_checkers::checker::Checker;
 use grudge_checkers::gate::{Assumed, Judged};
 use grudge_checkers::judgement::{Decider, Judgement};
 use grudge_checkers::log_check::{ClockOffset, StrategyName};
+use grudge_checkers::mentions;
 use grudge_checkers::verdict::Verdict;
 use grudge_checkers::verify::Proof;
 use grudge_linux::kernel::peak_memory;
@@ -75,6 +76,9 @@ impl CheckedHistory {
     pub(super) fn new(file: String, judged: Judged, proof: Option<Result<Proof, String>>) -> CheckedHistory {
         let checker = judged.criterion.checker().map_or_else(|| "linearizable".to_owned(), Checker::title);
         let Judgement { mut verdict, deciders, operations, orders: _, prefix, notes } = judged.judgement;
+        let notes = notes.iter().map(|note| mentions::as_clients(note)).collect();
+        verdict.speak_of_clients();
+
         let proof = match proof {
             None => None,
             // What was verified may be a verdict that has been withdrawn since.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use grudge_checkers::history::Event;
 use grudge_checkers::judgement::Checking;
+use grudge_checkers::mentions;
 use grudge_checkers::online::Watch;
 use grudge_workloads::check::Check;
 
@@ -37,9 +38,10 @@ impl ViolationMonitor {
     pub(crate) fn check(&mut self, event: &Event) {
         for (checker, check) in &mut self.watched {
             if let Some(witness) = check.push(event) {
+                let key = witness.key.map(|key| format!("key `{key}`: ")).unwrap_or_default();
                 self.violation.get_or_insert_with(|| DetectedViolation {
                     checker: checker.clone(),
-                    reason: witness.key.map_or_else(String::new, |key| format!("key `{key}`: ")) + &witness.reason,
+                    reason: key + &mentions::as_clients(&witness.reason),
                     index: event.index,
                     time: Duration::from_nanos(event.time),
                 });

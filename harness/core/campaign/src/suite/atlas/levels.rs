@@ -5,6 +5,7 @@ use std::time::Duration;
 use grudge_checkers::history::History;
 use grudge_checkers::ladder::{Ladder, Level};
 use grudge_checkers::linearizability::Limits;
+use grudge_checkers::mentions;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::client_binding;
 use grudge_testbed::system::{Promise, System};
@@ -116,7 +117,7 @@ impl Findings {
                 Verdict::Invalid { witness } => Some(Counterexample {
                     command: command.to_owned(),
                     model: level.name(),
-                    reason: witness.reason.clone(),
+                    reason: mentions::as_clients(&witness.reason),
                 }),
                 _ => None,
             });
