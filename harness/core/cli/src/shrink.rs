@@ -1,6 +1,7 @@
 //! `grudge shrink`: reduces the test of a failed run.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -8,12 +9,13 @@ use clap::Args;
 use grudge_campaign::replay::open_run;
 use grudge_campaign::shrink::{FailedRun, Goal, Origin, Original, SearchEnd, Shrinker, ShrunkTest};
 use grudge_lab::{Folders, Lab};
-use grudge_reports::{Results, small_test, terminal};
+use grudge_reports::{Results, first_line, small_test, terminal};
 use grudge_run::sim;
 use grudge_testbed::console::exit::{Exit, Failure};
 use grudge_testbed::console::interrupt;
-use grudge_testbed::console::names::counted;
+use grudge_testbed::console::names::{counted, shortened};
 use grudge_testbed::console::status::StatusLine;
+use grudge_testbed::console::text::escaped;
 use grudge_testbed::fault::BackendKind;
 use grudge_testbed::finding::Findings;
 use grudge_testbed::nemesis::Schedule;
@@ -26,6 +28,8 @@ use super::{next_step, output};
 
 /// Default number of runs per candidate on real processes.
 const DEFAULT_TRIES: u64 = 3;
+/// The most characters that tell how one run has ended.
+const MAX_ENDING_CHARS: usize = 160;
 
 /// Returns the default number of other seeds per candidate in a simulation.
 pub(super) fn default_seeds(backend: BackendKind) -> u64 {
@@ -184,7 +188,7 @@ fn search(
     let lab = Lab::clusters(jobs.unwrap_or(1), &workplace.join("tries"));
     let goal = Goal::Findings(results.main_findings());
     let shrinker = Shrinker::new(lab, goal, Origin::Test { tries }, budget(BackendKind::Processes));
-    smallest(shrinker, &Original { spec, schedule, moment: results.moment() })
+    smallest(shrinker, &Original { spec, schedule, moment: results.moment() }, Progress::EachRun)
 }
 
 /// Returns a small test that fails like this in simulation; `None` if the failure is not reproduced.
@@ -197,7 +201,7 @@ pub(super) fn in_simulation(
     budget: Duration,
 ) -> Result<Option<ShrunkTest>, Failure> {
     let shrinker = Shrinker::new(lab, Goal::Findings(kind), Origin::Test { tries: seeds }, budget);
-    smallest(shrinker, &Original { spec, schedule, moment: None })
+    smallest(shrinker, &Original { spec, schedule, moment: None }, Progress::StatusOnly)
 }
 
 fn size(spec: &TestSpec) -> String {
@@ -217,9 +221,30 @@ fn comparison(run: &FailedRun, small: &TestSpec) -> String {
     }
 }
 
+/// What is shown while a test is shrunk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    /// A line for each run. Those on real processes are few, and take long.
+    EachRun,
+    /// Only the size of the smallest test so far.
+    StatusOnly,
+}
+
 /// Shrinks a run, and prints statistics of the search.
-fn smallest(mut shrinker: Shrinker, original: &Original<'_>) -> Result<Option<ShrunkTest>, Failure> {
-    let status = StatusLine::new("shrinking: repeating the run until it fails again");
+fn smallest(
+    mut shrinker: Shrinker,
+    original: &Original<'_>,
+    progress: Progress,
+) -> Result<Option<ShrunkTest>, Failure> {
+    let status = Arc::new(StatusLine::new("shrinking: repeating the run until it fails again"));
+    if progress == Progress::EachRun {
+        let status = Arc::clone(&status);
+        shrinker.observe(move |test, ending| {
+            let ending = escaped(&shortened(first_line(ending), MAX_ENDING_CHARS));
+            status.above(|| terminal::print_status(&format!("a run with {} {ending}\n", size(test))));
+        });
+    }
+
     let end = shrinker.search(original, &|spec| status.set_step(format!("shrinking: {}", size(spec))))?;
     status.above(|| terminal::print_status(&format!("{}{}\n", end.tried, advice(&end))));
 

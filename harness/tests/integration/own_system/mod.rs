@@ -179,6 +179,7 @@ fn a_small_test_is_one_that_has_been_run() {
 
     let small = checkout.run("shrink store/mine-register/latest --budget 1s --output small.toml", 0);
     assert!(small.contains("# failed in 1 of 1 runs") && small.contains("# 2 faults"), "{small}");
+    assert!(small.contains("a run with 2 faults, 1 node, 2 clients, 1s failed in the same way\n"), "{small}");
 }
 
 #[test]

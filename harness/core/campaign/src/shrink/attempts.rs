@@ -1,7 +1,7 @@
 //! Runs tests several times each, and counts how often they fail as the original did.
 
-use std::iter;
 use std::ops::ControlFlow;
+use std::{fmt, iter};
 
 use grudge_lab::{Budget, Job, Lab, Snapshots, Study, Trial};
 use grudge_reports::explanation::{OtherEndings, Tries};
@@ -84,7 +84,11 @@ pub(crate) struct Attempts<'a> {
     /// The test of which they are variants, if any. A snapshot before their first change can serve the next variant.
     pub(crate) original: Option<&'a TestSpec>,
     pub(crate) budget: Budget,
+    pub(crate) on_try: Option<&'a TryObserver>,
 }
+
+/// Gets each test that was run, and in words how its run has ended.
+pub(crate) type TryObserver = dyn Fn(&TestSpec, &str) + Send;
 
 /// The runs of one test.
 #[derive(Default)]
@@ -116,7 +120,7 @@ enum Try {
 impl<'a> Attempts<'a> {
     /// Returns attempts in which each test has all its tries, and every failure counts.
     pub(crate) fn new(lab: &'a mut Lab, goal: &'a Goal, seeds: Seeds, budget: Budget) -> Attempts<'a> {
-        Attempts { lab, goal, seeds, cutoff: None, standard: None, original: None, budget }
+        Attempts { lab, goal, seeds, cutoff: None, standard: None, original: None, budget, on_try: None }
     }
 
     pub(crate) fn run_one(&mut self, test: &TestSpec) -> Result<Outcome, Failure> {
@@ -148,11 +152,15 @@ impl<'a> Attempts<'a> {
             Some(Job { label, ..sharing.job(&tests[label], seed) })
         });
 
-        let Attempts { goal, cutoff, standard, budget, .. } = *self;
+        let Attempts { goal, cutoff, standard, budget, on_try, .. } = *self;
         let mut outcomes: Vec<Outcome> = tests.iter().map(|_| Outcome::default()).collect();
 
         let examine = |trial| Ok(Try::of(trial, goal, standard));
         self.lab.run_each(jobs, budget, examine, |job, ended| {
+            if let (Some(on_try), Ok(ended), false) = (on_try, &ended, interrupt::requested()) {
+                on_try(&tests[job.label], &ended.to_string());
+            }
+
             let outcome = &mut outcomes[job.label];
             match ended {
                 Ok(ended) => outcome.count(ended),
@@ -250,6 +258,18 @@ impl Try {
             None => Try::Passed,
             Some(reason) if Symptom::of_trial(&trial).is_empty() => Try::Unchecked(reason),
             Some(symptom) => Try::FailedOtherwise(symptom),
+        }
+    }
+}
+
+impl fmt::Display for Try {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Try::Failed(_) => f.write_str("failed in the same way"),
+            Try::Discounted => f.write_str("failed, but left another check unknown or ran over its time"),
+            Try::Passed => f.write_str("did not fail"),
+            Try::FailedOtherwise(symptom) => write!(f, "failed in another way: {symptom}"),
+            Try::Unchecked(reason) => write!(f, "had no verdict: {reason}"),
         }
     }
 }

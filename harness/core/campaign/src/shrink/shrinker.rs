@@ -14,7 +14,7 @@ use grudge_testbed::finding::CheckId;
 use grudge_testbed::spec::TestSpec;
 use jiff::SignedDuration;
 
-use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds};
+use super::attempts::{Attempts, Cutoff, Goal, Outcome, Seeds, TryObserver};
 use super::edit::Edit;
 use super::policy::{Demand, Measurement, Method, Origin, Policy};
 use super::shrunk_test::RELIABLE;
@@ -45,6 +45,7 @@ pub struct Shrinker {
     old_edits: Vec<Edit>,
     /// The number of the last rivals that have failed only in runs that do not count.
     discounted: usize,
+    on_try: Option<Box<TryObserver>>,
 }
 
 /// A candidate that has failed often enough.
@@ -83,7 +84,13 @@ impl Shrinker {
             rejected: Vec::new(),
             old_edits: Vec::new(),
             discounted: 0,
+            on_try: None,
         }
+    }
+
+    /// Tells of each run of a candidate: the function gets the test, and in words how the run has ended.
+    pub fn observe(&mut self, on_try: impl Fn(&TestSpec, &str) + Send + 'static) {
+        self.on_try = Some(Box::new(on_try));
     }
 
     /// Reproduces the failure of a run, and reduces its test. Calls `on_smaller` with each smaller one.
@@ -239,7 +246,7 @@ impl Shrinker {
     /// Runs candidates as far as the time allows.
     fn try_in_time(&mut self, tests: &[TestSpec], cutoff: Cutoff) -> Result<Vec<Outcome>, Failure> {
         let standard = self.last_failure().filter(|_| self.demand.keeps_standard).map(Standard::of);
-        let Shrinker { lab, goal, policy, demand, time, accepted, .. } = self;
+        let Shrinker { lab, goal, policy, demand, time, accepted, on_try, .. } = self;
         let original = accepted.last().map(|last| &last.trial.spec);
 
         // The lab also knows how long a cluster takes to start and to end.
@@ -252,6 +259,7 @@ impl Shrinker {
             standard: standard.as_ref(),
             original,
             budget,
+            on_try: on_try.as_deref(),
         };
         attempts.run_if(tests, &mut |test| time.start(test.time))
     }
@@ -330,12 +338,13 @@ impl Shrinker {
 
     /// Runs the test of a failed run again, as far as the time allows.
     fn measure(&mut self, failed: &Trial) -> Tries {
-        let Shrinker { lab, goal, time, .. } = self;
+        let Shrinker { lab, goal, time, on_try, .. } = self;
         let mut tries = Tries::default();
 
         for _ in 0..MEASURING_BATCHES {
             let seeds = Seeds::Own { tries: RELIABLE.runs - tries.runs };
             let mut attempts = Attempts::new(lab, goal, seeds, Budget::UNLIMITED);
+            attempts.on_try = on_try.as_deref();
 
             match attempts.run_if(slice::from_ref(&failed.spec), &mut |_| time.budget.fits(failed.took)) {
                 Ok(outcomes) => {
