@@ -81,6 +81,10 @@ pub use stored::StoredSearch;
 use super::suite::shard::Shard;
 use super::symptom::Symptom;
 
+/// A search that finds nothing after a change of its options must not look like proof of a fix.
+const NOT_REPEATED: &str =
+    "the failing tests of earlier searches were not repeated, since those searches had other options";
+
 /// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
 const SHRINKING_PART: u32 = 3;
 /// The number of a shard changes the bits of the seed from this one on, so that it repeats no shard of another night.
@@ -187,6 +191,7 @@ impl Exploration<'_> {
         let without = self.switched_off(&space);
 
         let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
+        let leaves_out_failures = corpus_file.as_deref().is_some_and(Corpus::leaves_out_failures);
         let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
 
@@ -213,7 +218,9 @@ impl Exploration<'_> {
         defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
         known.functions.save(&folder)?;
 
-        let reports = planner.reports();
+        let mut reports = planner.reports();
+        reports.warnings.extend(leaves_out_failures.then(|| NOT_REPEATED.to_owned()));
+
         let mut report = SearchReport {
             system: known.space.base().system.to_string(),
             simulated: self.world.repeats_exactly(),
