@@ -112,6 +112,16 @@ impl Results {
         span.ends_with_restart() && self.crash().is_some_and(|crash| span.has_hit(crash.node))
     }
 
+    /// Returns true if the wrong answer shows that a node is back from this crash. It may answer before the harness has
+    /// seen it start.
+    fn has_answered_after(&self, span: &FaultSpan) -> bool {
+        let Some((witness, answer)) = self.witness().zip(self.last_event()) else { return false };
+        let call = witness.events.iter().rfind(|event| event.process == answer.process && event.index < answer.index);
+
+        let is_of_target = answer.kind == Kind::Ok && answer.node.as_ref().is_some_and(|node| span.has_hit(node));
+        span.is_crash() && is_of_target && call.is_some_and(|call| seconds(call.time) > span.start)
+    }
+
     /// Returns the second of the run at which the violation showed that decides its verdict.
     #[must_use]
     pub fn moment(&self) -> Option<f64> {
@@ -219,7 +229,8 @@ impl Results {
 
         // Faults that are in force come first, then those of the node that has answered, then the latest.
         let node = self.failing_node();
-        let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !self.has_crashed_at_restart(span);
+        let is_over = |span: &FaultSpan| self.has_crashed_at_restart(span) || self.has_answered_after(span);
+        let is_in_force = |span: &&FaultSpan| span.overlaps(moment, moment) && !is_over(span);
         let mut faults: Vec<_> = begun.filter(|span| span.overlaps(since, moment)).rev().collect();
         faults.shared_sort_by_key(|span| (!is_in_force(span), !has_hit(span, node)));
         faults.truncate(MAX_FAULTS);

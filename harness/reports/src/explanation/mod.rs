@@ -144,7 +144,11 @@ impl Explanation {
             lines.extend(wrong_step.iter().flat_map(WrongStep::lines));
         }
 
-        lines.extend(self.curves().iter().flat_map(Curve::lines));
+        // The wrong step is often the point of no return, too, and is then named once.
+        let mut of_curves = self.curves().iter().flat_map(Curve::lines).peekable();
+        of_curves.next_if(|line| lines.first() == Some(line));
+        lines.extend(of_curves);
+
         lines.extend(self.needs().into_iter().flat_map(Needs::lines));
         lines
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::cluster::last_words;
 use grudge_testbed::cluster::log_text::readable;
-use grudge_testbed::console::names::{counted, quoted, shortened};
+use grudge_testbed::console::names::{counted, listed, quoted, shortened};
 use grudge_testbed::console::text::{escaped, plain};
 use grudge_testbed::console::{program, width};
 use grudge_testbed::finding::CheckId;
@@ -127,9 +127,14 @@ fn circumstances(results: &Results, record: &CheckRecord, folder: &Path) -> Stri
         for note in plain_notes(record).take(MAX_REMARKS) {
             let _ = writeln!(text, "  {}", remark(note));
         }
-        for (node, LaneEvent { time, text: logged, .. }) in last_errors(folder) {
-            let line = shortened(from_first_word(&shown_line(&logged)), MAX_REMARK_CHARS);
-            let _ = writeln!(text, "  the last error of {}, at {:.1} s: {line}", names.apply(&node), seconds(time));
+
+        let lanes = lanes::read(&folder.join(LANES));
+        for (node, LaneEvent { time, text: logged, .. }) in last_errors(&lanes) {
+            let line = shortened(from_first_word(&shown_line(logged)), MAX_REMARK_CHARS);
+            let _ = writeln!(text, "  the last error of {}, at {:.1} s: {line}", names.apply(node), seconds(*time));
+        }
+        if let Some(silence) = silence(results, &lanes) {
+            let _ = writeln!(text, "  {}", remark(&silence));
         }
     }
 
@@ -142,15 +147,35 @@ fn circumstances(results: &Results, record: &CheckRecord, folder: &Path) -> Stri
 
 /// Returns the last alarming log line of the nodes that have complained last. The node that clients call may be healthy,
 /// and wait for one that hangs.
-fn last_errors(folder: &Path) -> BTreeMap<String, LaneEvent> {
+fn last_errors(lanes: &[LaneEvent]) -> BTreeMap<&str, &LaneEvent> {
     let mut errors = BTreeMap::new();
-    for event in lanes::read(&folder.join(LANES)).into_iter().rev() {
+    for event in lanes.iter().rev() {
         if errors.len() < MAX_REMARKS && event.kind == LaneKind::Log && last_words::is_alarming(&readable(&event.text))
         {
-            errors.entry(event.node.clone()).or_insert(event);
+            errors.entry(event.node.as_str()).or_insert(event);
         }
     }
     errors
+}
+
+/// Names the nodes in the background that have logged during the run, but not since its last fault has ended. No client
+/// calls them, so one that hangs causes no error.
+fn silence(results: &Results, lanes: &[LaneEvent]) -> Option<String> {
+    let roles = &results.spec.system.known()?.roles;
+    let unused = (1..=results.spec.nodes as u64).filter(|id| !roles.serves_clients(*id));
+    let background: Vec<String> = unused.map(|id| format!("n{id}")).collect();
+
+    let healed =
+        results.faults.iter().filter(|span| span.was_in_force()).filter_map(|span| span.end).reduce(f64::max)?;
+
+    let lines = lanes.iter().filter(|event| event.kind == LaneKind::Log && background.contains(&event.node));
+    let mut last_lines: BTreeMap<&str, f64> = lines.map(|line| (line.node.as_str(), seconds(line.time))).collect();
+    last_lines.retain(|_, second| *second < healed);
+
+    let since = last_lines.values().copied().reduce(f64::max)?;
+    let nodes = Vec::from_iter(last_lines.into_keys());
+    let verb = if nodes.len() == 1 { "has" } else { "have" };
+    Some(format!("{} {verb} logged nothing since {since:.1} s", listed(&nodes)))
 }
 
 /// Returns true for a check that has lines of its own. Beside a violation, all others only get their names.

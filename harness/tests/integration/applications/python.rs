@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::{Project, fixture};
-use crate::binary::printed;
+use crate::binary::{command, printed};
 
 const KILLS: &str = "--faults kill --time 2s --fault-gap 700ms --fault-hold 200ms --rate 100 --concurrency 2 --seed 1";
 const NO_FAULTS: &str = "--faults none --time 1s --recovery 2s --concurrency 2 --seed 1";
@@ -70,6 +70,29 @@ fn a_backlog_is_waited_for_as_long_as_it_shrinks() {
         let Some(project) = counters(plan, "no") else { return };
         project.expect(&format!("sim kv.toml {NO_FAULTS}"), code, &[text]);
     }
+}
+
+#[test]
+fn a_backlog_that_stays_is_reported_with_the_services_that_have_fallen_silent() {
+    let Some(project) = counters("stuck", "no") else { return };
+    let service = |name: &str, script: &str| {
+        format!(
+            "[[roles]]\nname = '{name}'\ncount = 1\nclients = false\nclient-port = 0\ncommand = ['sh', '-c', '{script}']\n"
+        )
+    };
+    let hanging = service("mailer", "sleep 0.3; echo sent; sleep 1000");
+    let working = service("indexer", "while sleep 0.5; do echo indexed; done");
+
+    let system = project.read("kv.toml").replace("nodes.usual = 1\n", "");
+    project.write("kv.toml", &format!("{system}\n[[roles]]\nname = 'kv'\ncount = 1\n{hanging}{working}"));
+    project.write(
+        "pause.toml",
+        "system = 'kv.toml'\n[[script]]\nwhen = { at = '1s' }\nfault = { pause.role = 'kv' }\nhold = '200ms'",
+    );
+
+    let mut simulation = command(project.folder.path(), "sim pause.toml --time 2s --rate 20 --recovery 2s --seed 1");
+    let screen = printed(&simulation.env_remove("GRUDGE_SUMMARY").output().expect("it runs"));
+    assert!(screen.contains("\n  mailer has logged nothing since 0."), "{screen}");
 }
 
 #[test]

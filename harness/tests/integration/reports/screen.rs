@@ -61,6 +61,22 @@ fn the_earliest_counterexample_leads_and_the_fingerprint_stays() {
 }
 
 #[test]
+fn a_node_that_answers_is_not_said_to_be_down() {
+    let store = Store::new();
+    let run = "store/sim-raft-set/latest";
+    store.run(&format!("sim {}", planted("raft-no-fsync")), 1);
+
+    // On real processes, a restart may be recorded after the first answer of its node.
+    store.edit_results(run, |results| {
+        let faults = results["faults"].as_array_mut().expect("the run has faults");
+        faults.iter_mut().find(|fault| fault["kind"] == "kill").expect("one is a kill")["end"] = 9.0.into();
+    });
+
+    let text = store.run_on_terminal(&format!("report {run}"), 1, 300);
+    assert!(text.contains("n1 had been killed") && !text.contains("while n1 was down"), "{text}");
+}
+
+#[test]
 fn the_page_of_a_lost_write_begins_between_its_acknowledgement_and_the_fault() {
     let store = Store::new();
     store.run(&format!("sim {}", planted("raft-no-fsync")), 1);
