@@ -16,10 +16,12 @@ use serde_json::Value;
 use super::outside::{grudge, refused_here};
 use crate::runner::Test;
 use crate::support::forbid::forbid;
+use crate::support::shown_output::assert_shown;
 
 pub fn tests() -> Vec<Test> {
     vec![
         Test::new("the_doctor_names_the_flags_that_some_faults_need", flags_of_faults),
+        Test::new("the_doctor_prints_what_the_guide_to_containers_shows", shown_remedy),
         Test::new("the_doctor_names_the_flag_that_every_node_needs", flag_of_nodes),
         Test::new("the_doctor_notices_nodes_that_cannot_write_or_change_their_user", limited_nodes),
     ]
@@ -37,6 +39,13 @@ fn flags_of_faults() -> Result<(), Failed> {
     for name in ["nodes", "overlays", "users"] {
         assert!(state(&checks, name)["ok"].is_string(), "{name}: {checks:#?}");
     }
+    Ok(())
+}
+
+fn shown_remedy() -> Result<(), Failed> {
+    let Some(mut command) = doctor_without(&[Capability::NetRaw]) else { return Ok(()) };
+
+    assert_shown("containers.md", "doctor", &String::from_utf8_lossy(&command.output()?.stdout));
     Ok(())
 }
 
@@ -86,14 +95,14 @@ fn doctor_without(withheld: &'static [Capability]) -> Option<Command> {
     };
 
     let mut command = grudge();
-    command.args(["doctor", "--json"]).env("container", "podman");
+    command.arg("doctor").env("container", "podman");
     // SAFETY: between fork and exec only system calls are made.
     unsafe { command.pre_exec(withhold) };
     (!refused_here()).then_some(command)
 }
 
 fn examine(mut command: Command, code: i32) -> Result<Vec<Value>, Failed> {
-    let output = command.output()?;
+    let output = command.arg("--json").output()?;
     assert_eq!(output.status.code(), Some(code), "{}", String::from_utf8_lossy(&output.stdout));
     Ok(serde_json::from_slice(&output.stdout)?)
 }
