@@ -108,19 +108,17 @@ fn a_crash_at_a_call_that_only_an_orderly_stop_makes_is_found() {
 #[test]
 #[ignore = "runs in `make test-long`"]
 fn only_a_server_that_ignores_a_failed_fsync_fails_at_the_errors_of_its_calls() {
-    for (mode, code, text) in
-        [("ignores a failed fsync", 1, "lost"), ("", 0, "disk error when a node is about to fsync")]
-    {
-        let Some(checkout) = Checkout::with_server(JOURNAL, mode) else { return };
-        let line = SEARCH.replace("kill", "power,disk");
-        assert_has(
-            &checkout.run(
-                &format!("{line} --sources drills,crash-points --runs 30 --until-failure --shrink 0s --json"),
-                code,
-            ),
-            text,
-        );
-    }
+    let line = SEARCH.replace("kill", "power,disk");
+    let line = format!("{line} --sources drills,crash-points --runs 30 --until-failure --shrink 0s --json");
+
+    // A record whose fsync has failed becomes zeros. The last one is then lost, and an earlier one cannot be parsed.
+    let Some(careless) = Checkout::with_server(JOURNAL, "ignores a failed fsync") else { return };
+    let report = careless.run(&line, 1);
+    assert!(report.contains("lost write") || report.contains("JSONDecodeError"), "{report}");
+    drop(careless);
+
+    let Some(correct) = Checkout::with_server(JOURNAL, "") else { return };
+    assert_has(&correct.run(&line, 0), "disk error when a node is about to fsync");
 }
 
 #[test]
