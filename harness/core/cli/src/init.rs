@@ -222,7 +222,10 @@ struct Tried {
 /// Runs a short test without faults, and others if the system may only have been too slow for it.
 fn try_out(system: &System, store: &Path) -> Result<Tried, Failure> {
     let patience = patience_in_trial(system).as_secs();
-    let _status = StatusLine::new(&format!("trying the system without faults; a node may take {patience} s to start"));
+    let _status = StatusLine::new(&format!(
+        "trying the system without faults; a node may take {patience} s to start, and logs below {}",
+        store.display()
+    ));
 
     let usual = TestSpec::usual(for_trial(system), None, fresh_seed(), BackendKind::Processes);
     let trial = TestSpec { faults: Vec::new(), time: TRIAL_TIME, recovery: TRIAL_TIME, ..usual.clone() };
