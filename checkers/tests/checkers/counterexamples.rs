@@ -115,6 +115,20 @@ fn an_element_that_is_lost_under_a_skew_is_shown_without_the_others() {
     assert!(lines(&judged).contains(&22) && judged.rows.len() <= 4, "{}", judged.judged.judgement.verdict);
 }
 
+#[test]
+fn a_get_that_tells_equal_appends_apart_is_shown() {
+    // Without the first get, the lost append of `y` could be the second `y`, and the acknowledged `x` the only one.
+    let file = "process,type,f,value\n0,invoke,append,y\n1,invoke,get,\n1,ok,get,y\n0,info,append,y\n3,invoke,append,x\n\
+                5,invoke,get,\n4,invoke,append,y\n3,info,append,x\n4,ok,append,y\n6,invoke,append,x\n5,ok,get,yxy\n\
+                6,ok,append,x\n7,invoke,append,z\n7,ok,append,z\n9,invoke,get,\n9,ok,get,yxyz\n";
+    let history = csv::read(file.as_bytes()).0;
+
+    let checker: Checker = "kv".parse().expect("a model");
+    let judgement = checker.judge(&history, &Limits::default());
+    let proof = checker.verify(&Parameters::default(), &history, &judgement);
+    assert!(matches!(proof, Ok(Proof::Contradiction { .. })), "{proof:?}\n{}", judgement.verdict);
+}
+
 /// Any of the objects, which performs one call after the other.
 #[derive(Default)]
 struct Object {

@@ -205,9 +205,14 @@ impl TextHistory<'_> {
             is_proof &= !refuted.iter().any(|&call| self.may_be_repeated(call, &writers, &choices));
 
             // Only another writer for one of the pieces involved can resolve the contradiction.
-            let open = refuted.iter().filter_map(|&call| of_call[call]).filter(|&piece| writers[piece].len() > 1);
-            let open: Vec<usize> = open.collect();
+            let involved: Vec<usize> = refuted.iter().filter_map(|&call| of_call[call]).collect();
+            let open: Vec<usize> = involved.iter().copied().filter(|&piece| writers[piece].len() > 1).collect();
+
+            // The gets that have shown these pieces first rule out the writers that were not tried.
+            let texts = involved.iter().flat_map(|&piece| &self.ending[piece]);
+            all_refuted.extend(texts.map(|&text| self.texts[text as usize].seen_by));
             all_refuted.extend(refuted);
+
             if open.is_empty() || !choices.refuse(open, budget)? {
                 return Ok(if is_proof { self.refuted(all_refuted) } else { TextResult::Undecided });
             }
