@@ -8,7 +8,7 @@ use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::log::OperationLog;
 use grudge_checkers_history::order::OpId;
 use grudge_checkers_history::{Event, Kind, Tape};
-use grudge_checkers_linearizability::model::Named;
+use grudge_checkers_linearizability::model::{FencedMutex, Named};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Criterion, Judged};
@@ -90,7 +90,7 @@ pub(crate) fn leave_out(log: &mut OperationLog, criterion: &Criterion, skew: i64
 
     for op in log.ops() {
         let [call, completion] = log.events_of(op);
-        let token = completion.value.as_i64().or(call.value.as_i64());
+        let token = FencedMutex::token(&call, &completion).as_i64();
         let logged = log.op(op);
         let lock = locks.entry(logged.key).or_default();
 

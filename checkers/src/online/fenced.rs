@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::{Event, Operation, Outcome};
+use grudge_checkers_linearizability::model::FencedMutex;
 
 use super::{KeyMonitors, Monitor, ShownOperation, Violation, violation};
 
@@ -128,7 +129,7 @@ impl FencedLockMonitor {
         if let (Outcome::Ok, Some(completion), Some(token_use)) =
             (operation.outcome(), operation.completion, TokenUse::of(operation.f()))
         {
-            let value = if completion.value.is_null() { &operation.invoke.value } else { &completion.value };
+            let value = FencedMutex::token(operation.invoke, completion);
             let Some(token) = value.as_i64() else {
                 return Err(format!("{}: expected an integer, the fencing token, found `{value}`", operation.events()));
             };

@@ -12,7 +12,7 @@
 //!
 //! A `release` that names no token is not checked, since it does not say whose lock it has freed.
 
-use grudge_checkers_history::{Action, Operation, Outcome};
+use grudge_checkers_history::{Action, Event, Operation, Outcome};
 use serde_json::Value;
 
 use super::{Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
@@ -20,6 +20,20 @@ use super::{Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
 /// A lock with growing fencing tokens.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FencedMutex;
+
+impl FencedMutex {
+    /// Returns the value of a successful operation that should be its token.
+    ///
+    /// An `acquire` returns its token, and the others take theirs. What those return may be something else, such as
+    /// the number of keys that a release has deleted. But some clients record the token only in the other event.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn token<'e>(call: &'e Event, completion: &'e Event) -> &'e Value {
+        let takes_token = Action::of(&call.f) != Some(Action::Acquire) && call.value.is_i64();
+        let is_remark = completion.value.is_null() || completion.value.is_boolean();
+        if takes_token || is_remark { &call.value } else { &completion.value }
+    }
+}
 
 /// An operation on a fenced mutex. The token comes with its [`Datum`] for the history graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -75,11 +89,8 @@ impl Model for FencedMutex {
             return Ok(Meaning::Never);
         };
 
-        // Some clients repeat the token in the completion, others have it only in the call.
         let is_release = Action::of(operation.f()) == Some(Action::Release);
-        let is_remark = completion.value.is_null() || completion.value.is_boolean();
-        let lacks_token = is_remark || is_release && !completion.value.is_i64();
-        let value = if lacks_token { &operation.invoke.value } else { &completion.value };
+        let value = FencedMutex::token(operation.invoke, completion);
 
         let Some(token) = value.as_i64() else {
             if is_release {

@@ -173,7 +173,7 @@ impl Model for Lock {
     }
 
     fn show(&self, holders: &Holders, _: &Data) -> String {
-        let names = || holders.iter().map(|(process, ..)| process.to_string()).collect::<Vec<_>>().join(", ");
+        let names = || holders.iter().map(|(process, ..)| format!("process {process}")).collect::<Vec<_>>().join(", ");
         match (self, holders.is_empty()) {
             (Lock::Semaphore { permits: 1 }, true) => "the only permit is free".to_owned(),
             (Lock::Semaphore { permits }, true) => format!("all {permits} permits are free"),

@@ -38,8 +38,10 @@ impl Replay for FencedMutex {
     }
 }
 
-/// Returns the token that an operation has returned, or else the one in its call.
+/// Returns the token that an `acquire` has returned or another operation has taken, or else the one in its other event.
 fn token_of(operation: &Operation<'_>) -> Option<i64> {
     let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
-    completion.and_then(|completion| completion.value.as_i64()).or(operation.invoke.value.as_i64())
+    let returned = completion.and_then(|completion| completion.value.as_i64());
+    let taken = operation.invoke.value.as_i64();
+    if operation.f() == "acquire" { returned.or(taken) } else { taken.or(returned) }
 }
