@@ -19,7 +19,8 @@ pub fn replace(sentence: &str, mut name: impl FnMut(Mention) -> Option<String>) 
     let mut rest = sentence;
 
     while let Some(first) = rest.chars().next() {
-        let begins_word = !replaced.ends_with(char::is_alphanumeric);
+        // The name of an anomaly, such as `G-single-process`, is one word.
+        let begins_word = !replaced.ends_with(|last: char| last.is_alphanumeric() || last == '-');
         let phrase = mention(rest).filter(|_| begins_word).and_then(|(mention, after)| Some((name(mention)?, after)));
         if let Some((phrase, after)) = phrase {
             replaced += &phrase;
@@ -86,5 +87,10 @@ mod tests {
     fn only_the_processes_of_a_history_become_clients() {
         let reworded = as_clients(r#"process 12 read "process 1" in one process (event 3)"#);
         assert_eq!(reworded, r#"client 12 read "process 1" in one process (event 3)"#);
+    }
+
+    #[test]
+    fn the_count_of_an_anomaly_is_no_client() {
+        assert_eq!(as_clients("anomalies: G-single-process 1"), "anomalies: G-single-process 1");
     }
 }

@@ -14,8 +14,8 @@
 //! - *Writes follow reads*: a write gets a version above all that it has read.
 //!
 //! Operations by other names (a client that connects to another server) are not judged; the last one before a violation
-//! is shown with it. A successful operation without a version is not judged, unless a read found nothing. The check takes
-//! n log n.
+//! is shown with it. A successful operation without a version is not judged, unless a read found nothing where no
+//! deletion can explain that. The check takes n log n.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -23,7 +23,7 @@ use std::hash::Hash;
 use grudge_checkers_core::diagnosis::{Diagnosis, ViolationName};
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{History, Operation, Outcome, Process};
+use grudge_checkers_history::{Action, Event, History, Operation, Outcome, Process};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
@@ -42,8 +42,15 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     let mut pending: BTreeMap<Process, Vec<(Operation<'_>, SessionStep)>> = BTreeMap::new();
     let mut has_versions = false;
 
+    let mut first_deletions = FxHashMap::default();
+    let may_have_happened = history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail);
+    for deletion in may_have_happened.filter(|operation| deletes(operation.invoke)) {
+        first_deletions.entry(deletion.key()).or_insert(deletion.call);
+    }
+
     for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
-        let Some(step) = SessionStep::of(operation) else { continue };
+        let may_be_deleted = first_deletions.get(&operation.key()).is_some_and(|call| Some(*call) < operation.ret);
+        let Some(step) = SessionStep::of(operation, may_be_deleted) else { continue };
         has_versions |= step.has_version();
 
         // An operation joins the past of its session only when it has returned.
@@ -63,6 +70,13 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         return Diagnosis::unknown(NO_VERSIONS);
     }
     Diagnosis::valid()
+}
+
+/// Returns true for a call that empties its key.
+#[doc(hidden)]
+#[must_use]
+pub fn deletes(call: &Event) -> bool {
+    Action::of(&call.f) == Some(Action::Delete)
 }
 
 /// The reason for `unknown` if no operation has a version.
@@ -86,12 +100,12 @@ pub enum SessionStep {
 
 impl SessionStep {
     /// Returns the step of a successful operation; none if it is not judged.
-    pub fn of(operation: &Operation<'_>) -> Option<SessionStep> {
+    pub fn of(operation: &Operation<'_>, may_be_deleted: bool) -> Option<SessionStep> {
         let completion = operation.completion?;
         match (operation.f(), completion.version) {
             ("read", Some(version)) => Some(SessionStep::Read(version)),
             ("write", Some(version)) => Some(SessionStep::Write(version)),
-            ("read", None) if completion.value == Value::Null => Some(SessionStep::Read(NOTHING)),
+            ("read", None) if completion.value == Value::Null && !may_be_deleted => Some(SessionStep::Read(NOTHING)),
             ("read" | "write", None) => None,
             _ => Some(SessionStep::Other),
         }

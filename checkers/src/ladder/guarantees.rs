@@ -81,7 +81,7 @@ const GUARANTEES: [Guarantee; 5] = {
 
 impl GuaranteeVerdicts {
     pub(super) fn of(record: &RegisterRecord<'_>) -> GuaranteeVerdicts {
-        let verdicts = if record.versioned { by_versions(record) } else { ValueOrder::new(record).judge() };
+        let verdicts = if record.versioned { by_versions(record) } else { ValueOrder::new(record).judge(&GUARANTEES) };
         GuaranteeVerdicts { verdicts }
     }
 
@@ -99,6 +99,16 @@ impl GuaranteeVerdicts {
             Verdict::Valid | Verdict::Unknown { .. } => None,
         })
     }
+}
+
+/// Returns true for a guarantee that some order of the writes satisfies, even if that order breaks the other guarantees.
+/// Versions leave no such choice.
+pub(super) fn holds_by_itself(record: &RegisterRecord<'_>, level: Level) -> bool {
+    let guarantee = GUARANTEES.into_iter().find(|guarantee| guarantee.level == level && !record.versioned);
+    guarantee.is_some_and(|guarantee| {
+        let verdicts = ValueOrder::new(record).judge(&[guarantee]);
+        !matches!(verdicts[..], [(_, Verdict::Invalid { .. })])
+    })
 }
 
 /// The order of the operations to which a guarantee applies.
@@ -280,7 +290,7 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
         ValueOrder { record, sources, nodes, solid, left_out }
     }
 
-    fn judge(&self) -> Vec<(Level, Verdict)> {
+    fn judge(&self, guarantees: &[Guarantee]) -> Vec<(Level, Verdict)> {
         let mut kept = WriteEdges { edges: self.initial_edges(), nodes: self.solid };
         let mut judge = |guarantee: Guarantee| {
             if let Some(witness) = self.reads_own_later_write(&guarantee) {
@@ -300,7 +310,7 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
                 None => Verdict::Valid,
             }
         };
-        GUARANTEES.into_iter().map(|guarantee| (guarantee.level, judge(guarantee))).collect()
+        guarantees.iter().map(|guarantee| (guarantee.level, judge(*guarantee))).collect()
     }
 
     /// Returns the edges from the initial state of each key to its writes.

@@ -230,6 +230,15 @@ impl Ladder {
         self.rungs.iter().fold(Verdict::Valid, |worst, rung| worst.worst(rung.verdict.clone()))
     }
 
+    /// Returns the overall verdict. The anomaly is called after the strongest level that is broken: `not sequential`.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        let diagnosis = match self.first_broken() {
+            Some((level, witness)) => Diagnosis::invalid(Some(&format!("not {}", level.name())), witness.clone()),
+            None => Diagnosis::unnamed(self.overall()),
+        };
+        diagnosis.with_notes(self.lines())
+    }
+
     /// Formats the strongest level that holds, and one line for each rung.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
@@ -280,14 +289,9 @@ pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits
     Diagnosis::of(history, check).verdict
 }
 
-/// Checks all levels. The anomaly is called after the strongest level that is broken: `not sequential`.
+/// Checks all levels.
 pub(crate) fn diagnose(rules: &RegisterRules, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-    let ladder = Ladder::of_paired(rules, history, limits);
-    let diagnosis = match ladder.first_broken() {
-        Some((level, witness)) => Diagnosis::invalid(Some(&format!("not {}", level.name())), witness.clone()),
-        None => Diagnosis::unnamed(ladder.overall()),
-    };
-    diagnosis.with_notes(ladder.lines())
+    Ladder::of_paired(rules, history, limits).diagnosis()
 }
 
 /// Checks one level. Its anomalies have no names, since the name of the check already says what is broken.
@@ -311,6 +315,10 @@ pub(crate) fn diagnose_level(
                  allows for one value of each key"
             ))
         }),
+        Verdict::Invalid { witness } if guarantees::holds_by_itself(&record, level) => Diagnosis::unknown(format!(
+            "this or another session guarantee is broken, and only versions could tell which: {}",
+            witness.reason
+        )),
         verdict => Diagnosis::unnamed(verdict),
     }
 }

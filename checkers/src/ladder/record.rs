@@ -163,8 +163,10 @@ impl<'h> RegisterRecord<'h> {
 
     /// Finds a call that has found a value which is neither the initial one nor written by any call.
     pub(super) fn unwritten_read(&self) -> Option<usize> {
-        let written: FxHashSet<_> =
-            self.calls.iter().filter_map(|call| Some((call.key, call.access.produces()?))).collect();
+        // A compare-and-set that writes the value which it has found is not the source of that value.
+        let changes = self.calls.iter().filter(|call| call.access.produces() != call.access.observes());
+        let written: FxHashSet<_> = changes.filter_map(|call| Some((call.key, call.access.produces()?))).collect();
+
         self.calls.iter().position(|call| {
             let found = call.access.observes().filter(|value| call.happened && *value != self.initial);
             found.is_some_and(|value| !written.contains(&(call.key, value)))

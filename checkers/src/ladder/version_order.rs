@@ -115,7 +115,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             let RegisterAccess::Read(value) = call.access else { continue };
             let Some(version) = call.version else { continue };
             if value == record.initial {
-                versions.of[at] = None;
+                versions.of[at] = versions.place_of_initial_value(call.key, version);
                 continue;
             }
 
@@ -133,6 +133,21 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         versions.find_lost_writes()?;
         versions.find_sources();
         Ok(versions)
+    }
+
+    /// Returns the version of a read that has found the initial value, if it is certain where that came from. The value
+    /// may have been written again, and a history may begin when the keys have versions already.
+    fn place_of_initial_value(&self, key: usize, version: i64) -> Option<i64> {
+        let initial = self.record.initial;
+        let versions = &self.keys[key];
+        if versions.get(&version).is_some_and(|known| known.value == initial) {
+            return Some(version);
+        }
+
+        let is_before_all = versions.range(..=version).next().is_none();
+        let mut writers = self.writers.get(&(key, initial)).into_iter().flatten();
+        let has_unplaced_writer = writers.any(|write| self.record.calls[*write].version.is_none());
+        (is_before_all && !has_unplaced_writer).then_some(NOTHING)
     }
 
     /// Assigns reads without a version to the only write of their value. If a call that happened has no version

@@ -136,7 +136,7 @@ pub(super) fn doubt(
             Some("each read may have found the initial value of its key, so there was nothing to check".to_owned())
         }
         Verdict::Invalid { witness } if may_be_explained(verdict, criterion, assumptions) => Some(format!(
-            "this is a violation unless a value that was read was also there at first: {}",
+            "whether this is a violation depends on initial values that the log does not prove: {}",
             witness.reason
         )),
         _ => None,

@@ -13,6 +13,7 @@ mod drawing;
 mod expiries;
 mod initial;
 mod inquiry;
+mod ladder;
 mod linearized;
 mod on_graph;
 mod outcome;
@@ -107,6 +108,9 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     if (skew > 0 || request.finds_skew) && log.has_doubtful_unit() {
         return Err(Refusal::NoTimeUnit);
     }
+    if criterion.checker() == Some(Checker::Ladder) && request.request.assumptions.has_unknown_initial {
+        return ladder::judge_each_level(&log, request);
+    }
 
     let gate = LogGate::prepare(&mut log, &criterion, request);
     let request = &gate.request;
@@ -166,7 +170,7 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     });
 
     let late_file = (outcome.is_invalid() && log.has_times()).then(|| log.note_on_late_file()).flatten();
-    let expiries = outcome.is_invalid().then(|| expiries::note(&log, &criterion)).flatten();
+    let expiries = outcome.is_invalid().then(|| expiries::note(&log, &criterion, &outcome.evidence.shown)).flatten();
     let judgement = &mut outcome.judgement;
     judgement.notes.extend(late_file);
     judgement.notes.extend(expiries);

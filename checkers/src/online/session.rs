@@ -1,10 +1,10 @@
-//! Incremental monitor of sessions, with the rules of [`session`](grudge_checkers_invariants::session). A session ends with an operation of
+//! Incremental monitor of sessions, with the rules of [`session`]. A session ends with an operation of
 //! unknown outcome.
 
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::{Event, Operation, Outcome, Process};
-use grudge_checkers_invariants::session::{Session, SessionStep};
-use rustc_hash::FxHashMap;
+use grudge_checkers_invariants::session::{self, Session, SessionStep};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Monitor, ShownOperation};
 
@@ -14,10 +14,16 @@ pub(super) struct SessionMonitors {
     sessions: FxHashMap<Process, Session<Option<Box<str>>, ShownOperation>>,
     /// True if any operation had a version.
     has_versions: bool,
+    /// The keys whose deletion was called.
+    deleted: FxHashSet<Option<Box<str>>>,
 }
 
 impl Monitor for SessionMonitors {
-    fn called(&mut self, _: &Event, _: usize) {}
+    fn called(&mut self, call: &Event, _: usize) {
+        if session::deletes(call) {
+            self.deleted.insert(call.key.as_deref().map(Box::from));
+        }
+    }
 
     fn ended(&mut self, operation: &Operation<'_>) -> Option<Witness> {
         match operation.outcome() {
@@ -31,10 +37,10 @@ impl Monitor for SessionMonitors {
             }
         }
 
-        let step = SessionStep::of(operation)?;
+        let key = operation.key().map(Box::from);
+        let step = SessionStep::of(operation, self.deleted.contains(&key))?;
         self.has_versions |= step.has_version();
         let session = self.sessions.entry(operation.process()).or_default();
-        let key = operation.key().map(Box::from);
         let shown = ShownOperation::of(operation);
         if let Some(violation) = session.check(&key, step, &shown) {
             return Some(violation.witness(ShownOperation::operation));
@@ -45,7 +51,7 @@ impl Monitor for SessionMonitors {
     }
 
     fn limitation(&self) -> Option<String> {
-        (!self.has_versions).then(|| grudge_checkers_invariants::session::NO_VERSIONS.to_owned())
+        (!self.has_versions).then(|| session::NO_VERSIONS.to_owned())
     }
 
     fn remembers(&self) -> usize {

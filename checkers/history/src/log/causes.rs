@@ -32,7 +32,7 @@ pub(super) struct Causes {
 }
 
 /// The edges that the causes of a log give.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ResolvedCauses {
     pub(super) edges: Vec<Edge>,
     /// The number of references to an id that no row has.

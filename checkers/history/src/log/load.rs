@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use rayon::prelude::*;
 
@@ -124,7 +125,7 @@ impl OperationLog {
 
             match error.map(|error| LogError::Row { file: number, name: name.clone(), error }) {
                 Some(error) if contents.store.ops.is_empty() => return Err(error),
-                damage => log.damage = log.damage.or(damage),
+                damage => log.damage = log.damage.or(damage.map(Arc::new)),
             }
             log.append(name, contents, mapping, &mut totals);
         }
@@ -137,7 +138,7 @@ impl OperationLog {
         if log.damage.is_none() && log.store.ops.iter().any(|op| op.part != Part::Whole) {
             match log.join_halves() {
                 Ok(numbers) => totals.causes.renumber(&numbers),
-                Err(error) => log.damage = Some(error),
+                Err(error) => log.damage = Some(Arc::new(error)),
             }
         }
 
@@ -149,7 +150,7 @@ impl OperationLog {
         log.is_keyed = !totals.has_keys && reading.keyed.unwrap_or_else(|| log.settle_pairs());
         log.unit_guess = UnitGuess::of(&totals, mapping);
         log.sequential_clients = mapping.sequential_clients.or_else(|| log.declared_clients());
-        log.damage = log.damage.or(bodies::flaw(&totals.bodies).map(LogError::Whole));
+        log.damage = log.damage.or(bodies::flaw(&totals.bodies).map(LogError::Whole).map(Arc::new));
         log.unused_columns = totals.unused_columns.iter().cloned().collect();
 
         log.link_causes(&mut totals.causes, reading).map_err(LogError::Whole)?;

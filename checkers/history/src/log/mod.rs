@@ -36,7 +36,7 @@ mod unnamed_columns;
 mod widening;
 
 use std::ops::Range;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 #[doc(hidden)]
 pub use client_order::ClientTrust;
@@ -83,7 +83,7 @@ pub struct LogReading {
 }
 
 /// The operations of one or more files.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct OperationLog {
     store: Store,
     files: Vec<FileInfo>,
@@ -120,17 +120,17 @@ pub struct OperationLog {
     assumed: Vec<Assumed>,
     /// What has had no effect, and what was left out.
     notes: Vec<String>,
-    damage: Option<LogError>,
+    damage: Option<Arc<LogError>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct FileInfo {
     name: String,
     kind: TableKind,
     ops: Range<OpId>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Client {
     name: String,
     /// Its file, if another one has a client of the same name.
@@ -158,7 +158,7 @@ impl OperationLog {
     /// Returns the error at which the reading of a file has stopped, or the reason why its rows are no history.
     #[must_use]
     pub fn damage(&self) -> Option<&LogError> {
-        self.damage.as_ref()
+        self.damage.as_deref()
     }
 
     /// Returns true if Jepsen's rules apply to it.

@@ -15,7 +15,7 @@ use crate::order::{Edge, OpId};
 /// The number that the first relay has among the causes. Those below are left for operations that are added later.
 const FIRST_RELAY: OpId = OpId::MAX / 2;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Relay {
     pub(super) step: LoggedOp,
     pub(super) row: RowPlace,

@@ -1,6 +1,7 @@
 //! Times and durations as logs write them, in nanoseconds.
 
 use jiff::fmt::strtime;
+use jiff::{SignedDuration, Timestamp};
 
 use super::mapping::TimeUnit;
 use crate::order::NEVER;
@@ -69,7 +70,9 @@ impl TimeForms {
     pub(super) fn read_formatted(&mut self, written: &str, format: &str) -> Result<WrittenTime, String> {
         let misfit = |error: jiff::Error| format!("`{written}` does not fit the time-format `{format}`: {error}");
         let parts = strtime::parse(format, written).map_err(misfit)?;
-        if let Some(flaw) = flaw_of_format(format, &parts) {
+
+        // A log has one format, so its first time shows any flaw.
+        if let Some(flaw) = (!self.has_dates).then(|| flaw_of_format(format, &parts)).flatten() {
             return Err(format!("the time-format `{format}` {flaw}"));
         }
         let local = parts.to_datetime().map_err(misfit)?;
@@ -121,19 +124,24 @@ impl TimeForms {
 
 /// Says why the parts that a format has read do not name one moment, if they do not.
 fn flaw_of_format(format: &str, parts: &strtime::BrokenDownTime) -> Option<&'static str> {
-    let has_twelve_hours = ["%I", "%-I", "%l"].iter().any(|hour| format.contains(hour));
-
     if parts.timestamp().is_some() {
         Some("is for a number; leave it out, and give the `time-unit` instead")
     } else if parts.minute().is_none() {
         Some("has no time of day")
-    } else if has_twelve_hours && parts.meridiem().is_none() {
+    } else if parts.meridiem().is_none() && confuses_halves_of_day(format) {
         Some("has hours from 1 to 12, but no `%p` for AM or PM")
     } else if parts.iana_time_zone().is_some() {
         Some("reads the name of a zone, but only offsets such as +0100 can be used")
     } else {
         None
     }
+}
+
+/// Returns true if a format writes the same for midnight and for noon.
+fn confuses_halves_of_day(format: &str) -> bool {
+    let midnight = Timestamp::UNIX_EPOCH;
+    let noon = midnight + SignedDuration::from_hours(12);
+    strtime::format(format, midnight).is_ok_and(|text| strtime::format(format, noon).is_ok_and(|other| text == other))
 }
 
 fn moment(written: &str) -> Option<WrittenTime> {
@@ -309,6 +317,7 @@ mod tests {
             ("04.11.2025", "%d.%m.%Y"),
             ("Nov 4 02:15:00", "%b %d %H:%M:%S"),
             ("2025-11-04 01:00", "%F %I:%M"),
+            ("2025-11-04  1:00 +0100", "%F %_I:%M %z"),
             ("2025-11-04 11:00:00 Europe/Berlin", "%F %T %Q"),
         ] {
             assert!(TimeForms::default().read_formatted(written, format).is_err(), "{written}");

@@ -247,7 +247,10 @@ impl OperationLog {
         written
     }
 
-    fn action(&self, op: OpId) -> Option<Action> {
+    /// Returns what an operation does, if its name says that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn action(&self, op: OpId) -> Option<Action> {
         Action::of(self.store.names.name(self.op(op).f))
     }
 }

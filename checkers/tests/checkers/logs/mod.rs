@@ -4,6 +4,8 @@ mod client_state;
 mod clocks;
 mod doubts;
 mod holders;
+mod levels;
+mod locks;
 mod mappings;
 mod sessions;
 mod times;

@@ -1,0 +1,59 @@
+//! The consistency levels of logs that lack their initial values, or the order of their writes.
+
+use super::{assert_says, of_rows, said};
+use crate::common::logs::{judge, request};
+
+/// Judges operations that follow one another. Each has a client, a name, a key, a value and a version.
+fn judged(rows: &[&str], model: &str, has_unknown_initial: bool) -> String {
+    let timed = (1..).zip(rows).map(|(turn, row)| format!("{turn}0,{turn}5,ok,{row}\n"));
+    let file = format!("start,end,type,process,f,key,value,version\n{}", String::from_iter(timed));
+
+    let mut request = request(Some(model), 0);
+    request.request.assumptions.has_unknown_initial = has_unknown_initial;
+    said(&judge(&[&file], &request))
+}
+
+#[test]
+fn the_ladder_calls_no_level_broken_that_an_initial_value_explains() {
+    let stale = ["a,read,y,9,", "a,write,y,5,", "b,read,y,9,"];
+    let written_again = ["c,read,x,1,", "c,write,x,2,", "c,write,x,1,"];
+    assert_says(&judged(&[stale, written_again].concat(), "ladder", true), "invalid", "\nsequential: holds\n");
+}
+
+#[test]
+fn the_ladder_finds_a_stale_read_of_an_initial_value_that_is_written_again() {
+    let rows = ["a,read,x,1,", "a,write,x,2,", "b,read,x,1,", "a,write,x,1,"];
+    assert_says(&judged(&rows, "ladder", true), "invalid", "linearizable: broken");
+}
+
+#[test]
+fn an_unknown_initial_value_may_have_a_version() {
+    let rows = ["a,read,x,1,5", "a,write,x,2,6", "a,write,x,1,7", "b,read,x,1,7"];
+    assert_says(&judged(&rows, "sequential", true), "valid", "");
+}
+
+#[test]
+fn the_version_of_an_unknown_initial_value_is_the_oldest() {
+    let rows = ["a,read,x,9,5", "a,write,x,2,6", "a,read,x,9,5"];
+    assert_says(&judged(&rows, "sequential", true), "invalid", "");
+}
+
+#[test]
+fn a_guarantee_is_not_blamed_alone_for_what_another_may_have_caused() {
+    let rows = ["a,write,x,1,", "a,write,x,2,", "a,read,x,1,"];
+    assert_says(&judged(&rows, "monotonic-writes", false), "unknown", "this or another session guarantee");
+    assert_says(&judged(&rows, "ladder", false), "invalid", "monotonic writes: broken");
+}
+
+#[test]
+fn a_cas_does_not_supply_the_value_that_it_expects() {
+    let rows = "a,ok,write,1,0,1\na,ok,cas,\"[3,3]\",2,3\na,ok,read,3,4,5\n";
+    assert_says(&of_rows(rows, Some("read-your-writes"), 0), "unknown", "nobody wrote");
+}
+
+#[test]
+fn a_session_may_find_nothing_after_a_deletion() {
+    let after = |between| judged(&["a,write,x,1,13", between, "a,read,x,,"], "session", false);
+    assert_says(&after("b,delete,x,,14"), "valid", "");
+    assert_says(&after("b,delete,y,,14"), "invalid", "read your writes");
+}
