@@ -35,9 +35,13 @@ fn the_screen_of_a_search_says_that_an_earlier_failure_has_come_back() {
 #[test]
 fn a_search_with_other_options_says_that_it_does_not_repeat_an_earlier_failure() {
     let store = store_with_search();
-    let text =
-        store.run_on_terminal("explore raft --workload register --faults pause --time 2s --seed 2 --runs 2", 0, 200);
-    assert!(text.contains("warning: the failing tests of earlier searches were not repeated"), "{text}");
+    let search = "explore raft --workload register --faults pause --time 2s --seed 2 --runs 2";
+
+    // The second search has a corpus of its own.
+    for _ in 0..2 {
+        let text = store.run_on_terminal(search, 0, 200);
+        assert!(text.contains("warning: this search has not repeated 1 failing test"), "{text}");
+    }
 }
 
 #[test]

@@ -94,16 +94,13 @@ impl Corpus {
         Ok(folder.join(format!("corpus-{:08x}.json", crc32fast::hash(&options))))
     }
 
-    /// Returns true if this corpus is new, while one of a search with other options has failing tests.
-    pub(super) fn leaves_out_failures(own: &Path) -> bool {
-        let is_corpus = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "json");
-        let has_failures = |path: PathBuf| {
-            let corpus = fs::read(path).ok().and_then(|bytes| serde_json::from_slice::<Corpus>(&bytes).ok());
-            corpus.is_some_and(|corpus| !corpus.failures.is_empty())
-        };
+    /// Counts the failing tests in the corpora beside this one, which searches with other options have left.
+    pub(super) fn failures_beside(own: &Path) -> usize {
+        let is_other_corpus = |path: &PathBuf| path != own && path.extension().is_some_and(|it| it == "json");
+        let read = |path: PathBuf| serde_json::from_slice::<Corpus>(&fs::read(path).ok()?).ok();
 
         let files = fs::read_dir(own.with_file_name("")).into_iter().flatten().flatten().map(|file| file.path());
-        !own.exists() && files.filter(is_corpus).any(has_failures)
+        files.filter(is_other_corpus).filter_map(read).map(|corpus| corpus.failures.len()).sum()
     }
 
     /// Reads the corpus in a file; an empty one if there is none, or if another release has written it.

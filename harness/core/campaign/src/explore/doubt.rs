@@ -19,6 +19,7 @@ pub(super) enum Doubt {
     UnexplainedSpin,
     NoFailover,
     NoRunWithFault,
+    NoFittingTest,
     FewCheckedRuns,
 }
 
@@ -43,6 +44,7 @@ impl fmt::Display for Doubt {
             }
             Doubt::NoFailover => "no node replaced a leader that was cut off, so failover was not tested in all runs",
             Doubt::NoRunWithFault => "the budget was too short for any run with a fault",
+            Doubt::NoFittingTest => "the chosen sources have no test for these options",
             Doubt::FewCheckedRuns => "most runs could not be checked, or had no fault",
         })
     }

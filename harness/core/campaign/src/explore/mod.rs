@@ -63,6 +63,7 @@ pub use front_ends::AsPrograms;
 use front_ends::FrontEnds;
 use grudge_lab::{Budget, Folders, Lab, World};
 use grudge_testbed::console::exit::Failure;
+use grudge_testbed::console::names::counted;
 use grudge_testbed::console::{interrupt, program};
 use grudge_testbed::store;
 use jiff::Timestamp;
@@ -80,10 +81,6 @@ pub use stored::StoredSearch;
 
 use super::suite::shard::Shard;
 use super::symptom::Symptom;
-
-/// A search that finds nothing after a change of its options must not look like proof of a fix.
-const NOT_REPEATED: &str =
-    "the failing tests of earlier searches were not repeated, since those searches had other options";
 
 /// One in so many parts of the budget is for shrinking once there is a finding. The rest may bring further defects.
 const SHRINKING_PART: u32 = 3;
@@ -191,9 +188,9 @@ impl Exploration<'_> {
         let without = self.switched_off(&space);
 
         let corpus_file = if self.fresh { None } else { Some(Corpus::path(&family, &space, &without)?) };
-        let leaves_out_failures = corpus_file.as_deref().is_some_and(Corpus::leaves_out_failures);
         let mut corpus = corpus_file.as_deref().map(Corpus::read).transpose()?.unwrap_or_default();
         let merged_corpora = corpus_file.as_deref().map_or(0, |own| corpus.merge_stores(own, self.merge));
+        let earlier_failures = corpus.failures.len() + corpus_file.as_deref().map_or(0, Corpus::failures_beside);
 
         let mut lab = Lab::new(self.world, self.jobs, Folders::Temporary(family));
         let earlier = Earlier { corpus, corpus_file, obstacle };
@@ -218,8 +215,18 @@ impl Exploration<'_> {
         defects.extend(front_ends.iter_mut().flat_map(|it| std::mem::take(&mut it.defects)));
         known.functions.save(&folder)?;
 
+        let sources = planner.tallies();
         let mut reports = planner.reports();
-        reports.warnings.extend(leaves_out_failures.then(|| NOT_REPEATED.to_owned()));
+
+        // A search that finds nothing after a change of its options must not look like proof of a fix.
+        let repeated = sources.get(&SourceName::Regressions.to_string()).map_or(0, |tally| tally.runs);
+        let left_out = (earlier_failures as u64).saturating_sub(repeated);
+        if left_out > 0 && defects.is_empty() {
+            let tests = counted(left_out, "failing test");
+            reports.warnings.push(format!(
+                "this search has not repeated {tests} of earlier searches; for that, it needs the same options"
+            ));
+        }
 
         let mut report = SearchReport {
             system: known.space.base().system.to_string(),
@@ -236,7 +243,7 @@ impl Exploration<'_> {
             without,
             interrupted: interrupt::requested(),
             measurements: known.log.medians(),
-            sources: planner.tallies(),
+            sources,
             outages: reports.outages,
             crash_points: reports.crash_points,
             first_starts: reports.first_starts,

@@ -95,6 +95,8 @@ impl SearchReport {
             Some(Doubt::UnexplainedSpin)
         } else if self.lacks_failover() {
             Some(Doubt::NoFailover)
+        } else if drawn == 0 && self.outlook.is_exhausted {
+            Some(Doubt::NoFittingTest)
         } else if drawn == 0 {
             Some(Doubt::NoRunWithFault)
         } else if self.coverage.runs_with_faults <= drawn / 2 {
