@@ -436,7 +436,10 @@ impl Reader<'_> {
             return self.add_test(draft, seeds.as_ref());
         }
 
-        self.add_test(draft.clone(), Some(&SeedSetting::These(vec![draft.spec.seed])))?;
+        let own_seed = draft.spec.seed;
+        if !seeds.as_ref().is_some_and(|further| further.names(own_seed)) {
+            self.add_test(draft.clone(), Some(&SeedSetting::These(vec![own_seed])))?;
+        }
         seeds.as_ref().map_or(Ok(()), |further| self.add_test(draft, Some(further)))
     }
 

@@ -30,6 +30,15 @@ impl Default for SeedSetting {
 }
 
 impl SeedSetting {
+    /// Returns true if a seed is in its list or its range.
+    pub(super) fn names(&self, seed: u64) -> bool {
+        match self {
+            SeedSetting::New(_) => false,
+            SeedSetting::These(seeds) => seeds.contains(&seed),
+            SeedSetting::Range(text) => spec::parse_seeds(text).is_ok_and(|range| range.contains(&seed)),
+        }
+    }
+
     /// Returns the seeds, each with the suffix of its test's name. New seeds are numbered, so that the names are the
     /// same in every run. They are short enough to be typed.
     ///

@@ -52,6 +52,17 @@ fn an_exact_test_needs_an_unchanged_file_with_a_seed() {
 }
 
 #[test]
+fn the_seed_of_an_exact_test_may_be_among_its_further_seeds() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    std::fs::write(folder.path().join("seeded.toml"), "system = 'raft'\nseed = 7").expect("a temporary file");
+
+    for seeds in ["[7, 8]", "'7..9'", "[8]"] {
+        let text = format!("[[test]]\nexact = true\nfile = 'seeded.toml'\nseeds = {seeds}");
+        assert_eq!(names(&read_in(&folder, &text, 1).expect(seeds)), ["seeded-7", "seeded-8"]);
+    }
+}
+
+#[test]
 fn every_suite_of_the_repository_is_valid() {
     let mut count = 0;
     for entry in std::fs::read_dir(suites()).expect("a folder").flatten() {
