@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use grudge_checkers::history::shared_sort::SharedSort;
 use grudge_checkers::verdict::Verdict;
 use grudge_testbed::cluster::last_words;
 use grudge_testbed::cluster::log_text::readable;
-use grudge_testbed::console::names::{counted, listed, quoted, shortened};
+use grudge_testbed::console::names::{counted, quoted, shortened};
 use grudge_testbed::console::text::{escaped, plain};
 use grudge_testbed::console::{program, width};
 use grudge_testbed::finding::CheckId;
@@ -133,7 +134,7 @@ fn circumstances(results: &Results, record: &CheckRecord, folder: &Path) -> Stri
             let line = shortened(from_first_word(&shown_line(logged)), MAX_REMARK_CHARS);
             let _ = writeln!(text, "  the last error of {}, at {:.1} s: {line}", names.apply(node), seconds(*time));
         }
-        if let Some(silence) = silence(results, &lanes) {
+        for silence in silences(results, &lanes).into_iter().flatten().take(MAX_REMARKS) {
             let _ = writeln!(text, "  {}", remark(&silence));
         }
     }
@@ -160,7 +161,7 @@ fn last_errors(lanes: &[LaneEvent]) -> BTreeMap<&str, &LaneEvent> {
 
 /// Names the nodes in the background that have logged during the run, but not since its last fault has ended. No client
 /// calls them, so one that hangs causes no error.
-fn silence(results: &Results, lanes: &[LaneEvent]) -> Option<String> {
+fn silences(results: &Results, lanes: &[LaneEvent]) -> Option<Vec<String>> {
     let roles = &results.spec.system.known()?.roles;
     let unused = (1..=results.spec.nodes as u64).filter(|id| !roles.serves_clients(*id));
     let background: Vec<String> = unused.map(|id| format!("n{id}")).collect();
@@ -172,10 +173,10 @@ fn silence(results: &Results, lanes: &[LaneEvent]) -> Option<String> {
     let mut last_lines: BTreeMap<&str, f64> = lines.map(|line| (line.node.as_str(), seconds(line.time))).collect();
     last_lines.retain(|_, second| *second < healed);
 
-    let since = last_lines.values().copied().reduce(f64::max)?;
-    let nodes = Vec::from_iter(last_lines.into_keys());
-    let verb = if nodes.len() == 1 { "has" } else { "have" };
-    Some(format!("{} {verb} logged nothing since {since:.1} s", listed(&nodes)))
+    // The node that has fallen silent last is the likeliest to have been stopped by a fault.
+    let mut last_lines = Vec::from_iter(last_lines);
+    last_lines.shared_sort_by(|(_, one), (_, other)| other.total_cmp(one));
+    Some(last_lines.iter().map(|(node, since)| format!("{node} has logged no line since {since:.1} s")).collect())
 }
 
 /// Returns true for a check that has lines of its own. Beside a violation, all others only get their names.

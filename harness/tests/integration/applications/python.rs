@@ -92,7 +92,7 @@ fn a_backlog_that_stays_is_reported_with_the_services_that_have_fallen_silent() 
 
     let mut simulation = command(project.folder.path(), "sim pause.toml --time 2s --rate 20 --recovery 2s --seed 1");
     let screen = printed(&simulation.env_remove("GRUDGE_SUMMARY").output().expect("it runs"));
-    assert!(screen.contains("\n  mailer has logged nothing since 0."), "{screen}");
+    assert!(screen.contains("\n  mailer has logged no line since 0."), "{screen}");
 }
 
 #[test]

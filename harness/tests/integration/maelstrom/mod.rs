@@ -71,7 +71,7 @@ fn a_search_finds_the_type_of_messages_that_must_not_be_lost() {
     let Some(_turn) = turn("a Maelstrom node") else { return };
     let store = tempfile::tempdir().expect("a temporary folder");
     let line = "maelstrom explore -w broadcast --node-count 2 --rate 10 --nemesis messages:drop --seed 1 --until-failure \
-                --budget 2m --json";
+                --sources messages --budget 2m --json";
 
     let output =
         command(store.path(), line).args(["--bin", NODE, "gossip", "broadcast"]).output().expect("it was built");
