@@ -14,8 +14,8 @@
 //! - *Writes follow reads*: a write gets a version above all that it has read.
 //!
 //! Operations by other names (a client that connects to another server) are not judged; the last one before a violation
-//! is shown with it. A successful operation without a version is not judged, unless a read found nothing where no
-//! deletion can explain that. The check takes n log n.
+//! is shown with it. A successful operation without a version is not judged, unless a read found nothing. Nor is a read
+//! that found nothing in a key that may have been deleted. The check takes n log n.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -23,7 +23,7 @@ use std::hash::Hash;
 use grudge_checkers_core::diagnosis::{Diagnosis, ViolationName};
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{Action, Event, History, Operation, Outcome, Process};
+use grudge_checkers_history::{Action, History, Operation, Outcome, Process};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
@@ -44,7 +44,7 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
 
     let mut first_deletions = FxHashMap::default();
     let may_have_happened = history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail);
-    for deletion in may_have_happened.filter(|operation| deletes(operation.invoke)) {
+    for deletion in may_have_happened.filter(|operation| deletes(operation.f(), &operation.invoke.value)) {
         first_deletions.entry(deletion.key()).or_insert(deletion.call);
     }
 
@@ -72,11 +72,16 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     Diagnosis::valid()
 }
 
-/// Returns true for a call that empties its key.
+/// Returns true if an operation with this name and argument empties its key.
 #[doc(hidden)]
 #[must_use]
-pub fn deletes(call: &Event) -> bool {
-    Action::of(&call.f) == Some(Action::Delete)
+pub fn deletes(f: &str, argument: &Value) -> bool {
+    match Action::of(f) {
+        Some(Action::Delete) => true,
+        Some(Action::Overwrite) => argument.is_null(),
+        Some(Action::Swap) => argument[1].is_null(),
+        _ => false,
+    }
 }
 
 /// The reason for `unknown` if no operation has a version.
@@ -103,9 +108,11 @@ impl SessionStep {
     pub fn of(operation: &Operation<'_>, may_be_deleted: bool) -> Option<SessionStep> {
         let completion = operation.completion?;
         match (operation.f(), completion.version) {
+            // Stores give an absent key any version, such as 0.
+            ("read", _) if may_be_deleted && completion.value.is_null() => None,
             ("read", Some(version)) => Some(SessionStep::Read(version)),
             ("write", Some(version)) => Some(SessionStep::Write(version)),
-            ("read", None) if completion.value == Value::Null && !may_be_deleted => Some(SessionStep::Read(NOTHING)),
+            ("read", None) if completion.value == Value::Null => Some(SessionStep::Read(NOTHING)),
             ("read" | "write", None) => None,
             _ => Some(SessionStep::Other),
         }

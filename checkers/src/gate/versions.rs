@@ -11,6 +11,7 @@ use grudge_checkers_core::profile::Profile;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Action, Event, History, Operation, Outcome, ReadError, Tape, by_key};
+use grudge_checkers_invariants::session;
 use grudge_checkers_linearizability::model::argument;
 
 use super::{Assumption, Assumptions};
@@ -119,11 +120,7 @@ impl VersionedKeys {
 
 /// Returns the reason why the versions of one key may not order its writes.
 fn flaw(operations: &[Operation<'_>]) -> Option<&'static str> {
-    let deletes = |operation: &Operation<'_>| match Action::of(operation.f()) {
-        Some(Action::Overwrite) => argument(operation).is_null(),
-        Some(Action::Swap) => argument(operation)[1].is_null(),
-        _ => false,
-    };
+    let deletes = |operation: &Operation<'_>| session::deletes(operation.f(), argument(operation));
     if operations.iter().any(|operation| operation.outcome() != Outcome::Fail && deletes(operation)) {
         return Some("the versions of a key may begin again after its deletion");
     }

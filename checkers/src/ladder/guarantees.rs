@@ -23,8 +23,8 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::Level;
 use super::record::{CallEvent, RegisterAccess, RegisterCall, RegisterRecord};
+use super::{Level, versions};
 
 /// The verdicts, in the order of the levels.
 pub(super) struct GuaranteeVerdicts {
@@ -176,28 +176,22 @@ impl Guarantee {
     }
 }
 
-/// Older than every version.
-const NOTHING: i64 = i64::MIN;
-
 /// Checks each guarantee by the versions that the system gave.
 fn by_versions(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
-    let version = |call: &RegisterCall<'_>| match call.access {
-        RegisterAccess::Read(value) if value == record.initial => Some(call.version.unwrap_or(NOTHING)),
-        _ => call.version,
-    };
+    let versions = versions::of_calls(record);
 
     let judge = |guarantee: Guarantee| {
         let SessionOrder { links, uses } = guarantee.session_order(record);
         // For each link the newest version so far, with its call.
         let mut newest: Vec<Option<(i64, usize)>> = Vec::with_capacity(links.len());
         for ChainLink { call, before } in &links {
-            let own = version(&record.calls[*call]).map(|version| (version, *call));
+            let own = versions[*call].map(|version| (version, *call));
             let before = before.and_then(|before| newest[before]);
             newest.push(if own.map(|own| own.0) > before.map(|before| before.0) { own } else { before });
         }
 
         for (after, before) in uses {
-            let Some(own) = version(&record.calls[after]) else { continue };
+            let Some(own) = versions[after] else { continue };
             let Some((seen, before)) = newest[before] else { continue };
 
             // A read may see the same version again, but a write has to make a newer one.

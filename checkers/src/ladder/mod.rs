@@ -53,6 +53,7 @@ mod guarantees;
 mod record;
 mod sequential;
 mod version_order;
+mod versions;
 
 use std::fmt;
 use std::time::Instant;

@@ -20,6 +20,7 @@ use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashMap;
 
 use super::record::{CallEvent, RegisterAccess, RegisterRecord};
+use super::versions::{self, NOTHING};
 
 /// The order of operations that must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +40,6 @@ pub(super) enum VersionResult {
     /// The other operations do not contradict each other, but this one could not be placed.
     Gap(usize),
 }
-
-/// Older than every version.
-const NOTHING: i64 = i64::MIN;
 
 /// The newest place among some calls.
 #[derive(Clone, Copy)]
@@ -92,7 +90,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         let mut versions = VersionOrder {
             record,
             keys: record.keys.iter().map(|_| BTreeMap::new()).collect(),
-            of: record.calls.iter().map(|call| call.version).collect(),
+            of: versions::of_calls(record),
             writers: FxHashMap::default(),
             gap: None,
         };
@@ -115,7 +113,6 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             let RegisterAccess::Read(value) = call.access else { continue };
             let Some(version) = call.version else { continue };
             if value == record.initial {
-                versions.of[at] = versions.place_of_initial_value(call.key, version);
                 continue;
             }
 
@@ -135,21 +132,6 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         Ok(versions)
     }
 
-    /// Returns the version of a read that has found the initial value, if it is certain where that came from. The value
-    /// may have been written again, and a history may begin when the keys have versions already.
-    fn place_of_initial_value(&self, key: usize, version: i64) -> Option<i64> {
-        let initial = self.record.initial;
-        let versions = &self.keys[key];
-        if versions.get(&version).is_some_and(|known| known.value == initial) {
-            return Some(version);
-        }
-
-        let is_before_all = versions.range(..=version).next().is_none();
-        let mut writers = self.writers.get(&(key, initial)).into_iter().flatten();
-        let has_unplaced_writer = writers.any(|write| self.record.calls[*write].version.is_none());
-        (is_before_all && !has_unplaced_writer).then_some(NOTHING)
-    }
-
     /// Assigns reads without a version to the only write of their value. If a call that happened has no version
     /// afterwards, it is the gap.
     fn find_sources(&mut self) {
@@ -157,7 +139,6 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             if let (RegisterAccess::Read(value), None) = (call.access, self.of[at]) {
                 let is_nothing = value == self.record.initial;
                 self.of[at] = match self.writers.get(&(call.key, value)).map_or(&[][..], Vec::as_slice) {
-                    [] if is_nothing && call.version.is_none() => Some(NOTHING),
                     [write] if !is_nothing => self.of[*write],
                     _ => None,
                 };
@@ -301,12 +282,16 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             |more: &str| format!("{}, although {} before that began{more}", record.describe(at), record.describe(by));
         let versions = &self.keys[record.calls[at].key];
 
+        // A write that has reported no version has that of a read, which is then part of the proof.
+        let shows_place = self.keys[record.calls[by].key].get(&place).map(|known| known.shown);
+        let shows_place = shows_place.filter(|_| record.calls[by].version.is_none());
+
         // A write's own place has to be above all that comes before it.
         if record.calls[at].access.produces().is_some() {
             let shown = versions.get(&version).map_or(at, |version| version.shown);
             return match place < version {
                 true => Ok(()),
-                false => Err(record.witness(reason(""), [at, by, shown])),
+                false => Err(record.witness(reason(""), [at, by, shown].into_iter().chain(shows_place))),
             };
         }
 
@@ -319,7 +304,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
                 } else {
                     format!("; between the two, {}", record.describe(*shown))
                 };
-                Err(record.witness(reason(&more), [at, by, *shown]))
+                Err(record.witness(reason(&more), [at, by, *shown].into_iter().chain(shows_place)))
             }
             _ => Ok(()),
         }

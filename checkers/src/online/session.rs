@@ -20,7 +20,7 @@ pub(super) struct SessionMonitors {
 
 impl Monitor for SessionMonitors {
     fn called(&mut self, call: &Event, _: usize) {
-        if session::deletes(call) {
+        if session::deletes(&call.f, &call.value) {
             self.deleted.insert(call.key.as_deref().map(Box::from));
         }
     }

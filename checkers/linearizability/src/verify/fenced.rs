@@ -2,7 +2,7 @@
 
 use grudge_checkers_history::{Operation, Outcome};
 
-use super::Replay;
+use super::{Part, Replay};
 use crate::models::FencedMutex;
 
 impl Replay for FencedMutex {
@@ -11,6 +11,16 @@ impl Replay for FencedMutex {
 
     fn start(&self) -> Self::Memory {
         (None, None)
+    }
+
+    /// A release without a token says nothing, so an order may have it or not.
+    fn part(&self, operation: &Operation<'_>) -> Part {
+        let says_nothing = operation.f() == "release" && token_of(operation).is_none();
+        match operation.outcome() {
+            Outcome::Ok if !says_nothing => Part::Must,
+            Outcome::Ok | Outcome::Info => Part::May,
+            Outcome::Fail => Part::Never,
+        }
     }
 
     fn apply(&self, (highest, current): &mut Self::Memory, operation: &Operation<'_>) -> bool {

@@ -55,5 +55,36 @@ fn a_cas_does_not_supply_the_value_that_it_expects() {
 fn a_session_may_find_nothing_after_a_deletion() {
     let after = |between| judged(&["a,write,x,1,13", between, "a,read,x,,"], "session", false);
     assert_says(&after("b,delete,x,,14"), "valid", "");
+    assert_says(&after("b,write,x,,14"), "valid", "");
     assert_says(&after("b,delete,y,,14"), "invalid", "read your writes");
+}
+
+#[test]
+fn the_version_of_an_initial_value_is_not_compared_with_those_of_other_keys() {
+    assert_says(&judged(&["c,write,y,3,1", "a,read,x,7,50", "a,read,y,3,1"], "linearizable", true), "valid", "");
+}
+
+#[test]
+fn the_initial_value_may_be_read_with_and_without_its_version() {
+    assert_says(&judged(&["a,read,x,2,3", "a,read,x,2,"], "monotonic-reads", true), "valid", "");
+}
+
+#[test]
+fn a_deleted_key_may_have_the_version_0() {
+    let file = "process,type,f,value,version,start,end\na,ok,write,1,13,0,1\na,ok,delete,,14,2,3\na,ok,read,,0,4,5\n";
+
+    for model in ["session", "sequential", "read-your-writes"] {
+        let mut request = request(Some(model), 0);
+        request.request.assumptions.has_one_version_counter = model != "session";
+
+        let said = said(&judge(&[file], &request));
+        assert!(!said.starts_with("invalid"), "{model}: {said}");
+    }
+}
+
+#[test]
+fn a_later_deletion_does_not_excuse_a_read_of_nothing() {
+    let rows = ["a,write,x,1,13", "a,read,x,,", "b,delete,x,,14"];
+    assert_says(&judged(&rows, "read-your-writes", false), "unknown", "--one-version-counter");
+    assert_says(&judged(&rows, "session", false), "invalid", "read your writes");
 }

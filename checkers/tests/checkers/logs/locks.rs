@@ -28,3 +28,13 @@ fn expiries_get_the_advice_that_fits_the_model() {
 fn the_holder_of_a_lock_is_called_by_its_name() {
     assert_says(&of_rows("a,ok,acquire,,0,1\nb,ok,acquire,,2,3\n", Some("owned-mutex"), 0), "invalid", "held by a ");
 }
+
+#[test]
+fn the_verifier_accepts_releases_without_a_token() {
+    let file = "process,type,f,argument,result,start,end\na,ok,acquire,,7,0,1\na,ok,release,,OK,2,3\n";
+    let mut request = request(Some("fenced-mutex"), 0);
+    request.verifies = true;
+
+    let judged = judge(&[file], &request);
+    assert!(matches!(judged.proof, Some(Ok(_))), "{:?}", judged.proof);
+}

@@ -174,6 +174,13 @@ fn a_proposal_finds_times_and_outcomes_by_their_cells_and_names_what_is_left() {
 }
 
 #[test]
+fn a_proposal_says_that_a_log_has_further_times() {
+    let log = "action,key,result,opened,first,second\nget,a,ok,2026-05-04T07:00:00Z,2026-05-04T08:00:03Z,2026-05-04T08:00:04Z\n";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("# Other columns have times, too."), "{refusal}");
+}
+
+#[test]
 fn a_proposal_does_not_accuse_a_log_that_begins_with_data() {
     let log = "began,ended,verb,key,status,value\n1,2,GET,a,200,x\n3,4,PUT,a,200,y\n5,6,GET,a,200,y\n";
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);

@@ -105,13 +105,8 @@ fn times_by_cells(survey: &Survey, free: &[usize]) -> Vec<(Field, usize)> {
         Some([*times.iter().min()?, *times.iter().max()?])
     };
     let readable: BTreeSet<_> = timed.iter().filter_map(|at| Some((extent(*at)?, *at))).collect();
-    let readable = Vec::from_iter(readable);
-
-    // A row may have further times, such as that of a login. Those of its request are the two that lie closest together.
-    let distance = |pair: &&[([i64; 2], usize)]| pair[1].0[1].abs_diff(pair[0].0[1]);
-    let of_request = readable.windows(2).min_by_key(distance).unwrap_or(&readable);
-    if !of_request.is_empty() {
-        return [Field::Start, Field::End].into_iter().zip(of_request.iter().map(|(_, at)| *at)).collect();
+    if !readable.is_empty() {
+        return [Field::Start, Field::End].into_iter().zip(readable.into_iter().map(|(_, at)| at)).collect();
     }
 
     // The try of the proposal then says what is wrong with their format.

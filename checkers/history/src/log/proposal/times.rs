@@ -14,6 +14,7 @@ const ENDS_OF_NGINX: [&str; 3] = ["msec", "timeiso8601", "timelocal"];
 const SAME_REQUEST: u64 = 60_000_000_000;
 
 const START_OR_END: &str = "# Check whether the time of a row is its `start` or its `end`.\n";
+const FURTHER_TIMES: &str = "# Other columns have times, too. Check that `start` and `end` are those of the request.\n";
 
 pub(in crate::log) fn with_time_as_end(toml: &str) -> Option<String> {
     toml.contains(START_OR_END).then(|| toml.replacen("\nstart = ", "\nend = ", 1))
@@ -27,6 +28,16 @@ pub(super) fn settle(survey: &Survey, mapping: &Mapping, columns: &mut BTreeMap<
     let mut toml = String::new();
     if let Some(unit) = mapping.time_unit.or_else(|| unit_by_size(survey, at)) {
         toml += &format!("time-unit = \"{}\"\n", symbol(unit));
+    }
+
+    // A row may have further times, such as that of a login, and no rule tells which belong to its request.
+    let has_times = |other: &usize| {
+        survey.column(*other).any(|cell| cell.contains(':')) && of_column(survey, *other).iter().any(Option::is_some)
+    };
+    let mut unused = (0..survey.columns.len()).filter(|other| !columns.values().any(|used| used == other));
+    if columns.contains_key(&Field::Start) && columns.contains_key(&Field::End) && unused.any(|other| has_times(&other))
+    {
+        toml += FURTHER_TIMES;
     }
 
     let Some(&of_duration) = columns.get(&Field::Duration) else {

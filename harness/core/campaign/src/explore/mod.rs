@@ -224,7 +224,7 @@ impl Exploration<'_> {
         if left_out > 0 && defects.is_empty() {
             let tests = counted(left_out, "failing test");
             reports.warnings.push(format!(
-                "this search has not repeated {tests} of earlier searches; for that, it needs the same options"
+                "this search has not repeated {tests} of earlier searches, because of its options or its budget"
             ));
         }
 
