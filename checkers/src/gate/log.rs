@@ -8,7 +8,7 @@ use grudge_checkers_history::{Action, Event, Kind, by_number, is_false};
 use super::initial::{self, Filling};
 use super::refusals::{RefusalTally, Refusals};
 use super::seen::Seen;
-use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged};
+use super::{Assumed, Assumptions, Criterion, FalseAnswers, Judged, conflicts};
 use crate::guess::Guess;
 use crate::log_check::LogRequest;
 
@@ -47,6 +47,7 @@ impl LogGate {
     /// Lets a verdict stand as far as the checker has used what the user said, and adds what was assumed.
     pub(crate) fn admit(&self, mut judged: Judged) -> Judged {
         initial::admit(&mut judged, &self.request.request.assumptions);
+        conflicts::admit(&mut judged);
         judged.assumed.clone_from(&self.assumed);
         judged
     }

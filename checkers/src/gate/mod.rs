@@ -13,6 +13,7 @@
 
 mod canonical;
 mod census;
+mod conflicts;
 mod initial;
 mod log;
 pub(crate) mod lost_tokens;
@@ -241,6 +242,7 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
     let mut judged = Judged { assumed, ..pass.in_order_of_time() };
     initial::admit(&mut judged, assumptions);
     lost_tokens::admit(&mut judged, tape);
+    conflicts::admit(&mut judged);
     judged.judgement.notes.extend(judged.criterion.warnings(assumptions));
     Ok(judged)
 }

@@ -101,14 +101,10 @@ impl GuaranteeVerdicts {
     }
 }
 
-/// Returns true for a guarantee that some order of the writes satisfies, even if that order breaks the other guarantees.
-/// Versions leave no such choice.
-pub(super) fn holds_by_itself(record: &RegisterRecord<'_>, level: Level) -> bool {
-    let guarantee = GUARANTEES.into_iter().find(|guarantee| guarantee.level == level && !record.versioned);
-    guarantee.is_some_and(|guarantee| {
-        let verdicts = ValueOrder::new(record).judge(&[guarantee]);
-        !matches!(verdicts[..], [(_, Verdict::Invalid { .. })])
-    })
+/// Judges a guarantee without regard to the others. Returns nothing for another level, or if versions fix the order.
+pub(super) fn by_itself(record: &RegisterRecord<'_>, level: Level) -> Option<Verdict> {
+    let guarantee = GUARANTEES.into_iter().find(|guarantee| guarantee.level == level && !record.versioned)?;
+    ValueOrder::new(record).judge(&[guarantee]).pop().map(|(_, verdict)| verdict)
 }
 
 /// The order of the operations to which a guarantee applies.

@@ -71,6 +71,9 @@ use version_order::{OrderMode, VersionResult};
 /// The operations that change no register and read none.
 pub(crate) const PASSED_OVER: &[&str] = &["hop"];
 
+/// The anomaly of a session guarantee that some order of the writes satisfies, but none that satisfies the stronger ones.
+pub(crate) const CONFLICT: &str = "conflict of session guarantees";
+
 /// A consistency level, from the strongest to the weakest as far as they can be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
@@ -295,7 +298,8 @@ pub(crate) fn diagnose(rules: &RegisterRules, history: &PairedHistory<'_>, limit
     Ladder::of_paired(rules, history, limits).diagnosis()
 }
 
-/// Checks one level. Its anomalies have no names, since the name of the check already says what is broken.
+/// Checks one level. Apart from a [`CONFLICT`], its anomalies have no names, since the name of the check already says
+/// what is broken.
 pub(crate) fn diagnose_level(
     rules: &RegisterRules,
     history: &PairedHistory<'_>,
@@ -316,11 +320,12 @@ pub(crate) fn diagnose_level(
                  allows for one value of each key"
             ))
         }),
-        Verdict::Invalid { witness } if guarantees::holds_by_itself(&record, level) => Diagnosis::unknown(format!(
-            "this or another session guarantee is broken, and only versions could tell which: {}",
-            witness.reason
-        )),
-        verdict => Diagnosis::unnamed(verdict),
+        Verdict::Invalid { witness } => match guarantees::by_itself(&record, level) {
+            None => Diagnosis::invalid(None, witness),
+            Some(broken @ Verdict::Invalid { .. }) => Diagnosis::unnamed(broken),
+            Some(Verdict::Valid | Verdict::Unknown { .. }) => Diagnosis::invalid(Some(CONFLICT), witness),
+        },
+        unknown @ Verdict::Unknown { .. } => Diagnosis::unnamed(unknown),
     }
 }
 
