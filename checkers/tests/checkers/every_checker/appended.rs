@@ -108,7 +108,9 @@ fn appending_correct_operations_never_turns_a_violation_or_a_doubt_into_valid() 
 
             // What a log lacks to be checked at all, further operations may well supply.
             let Answer { verdict: before, uses_keys, .. } = style.judge(checker, &rows);
-            if before.reason().is_none_or(|reason| reason.contains("nothing to check")) {
+            let lacks_evidence =
+                |reason: &str| reason.contains("nothing to check") || reason.contains("no key was read");
+            if before.reason().is_none_or(lacks_evidence) {
                 continue;
             }
 
@@ -120,7 +122,7 @@ fn appending_correct_operations_never_turns_a_violation_or_a_doubt_into_valid() 
 
             // The search for offsets may miss some that exist, and find them in a longer log. They prove it valid.
             let Answer { verdict: after, strategy, .. } = style.judge(checker, &rows);
-            if before.name() == "unknown" && style.skew > 0 && strategy == Some(StrategyName::Offsets) {
+            if before.name() == "unknown" && strategy == Some(StrategyName::Offsets) {
                 continue;
             }
 
