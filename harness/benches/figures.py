@@ -56,13 +56,19 @@ def rewrite(command: str, measured: str) -> None:
     PAGE.write_text(SECTION.sub(lambda old: section if old["command"] == command else old[0], PAGE.read_text()))
 
 
+def named(word: str, commands: list[str]) -> list[str]:
+    """Returns the command `make bench-WORD` if the page has it, and otherwise all that contain the word."""
+    whole = f"make bench-{word}"
+    return [whole] if whole in commands else [command for command in commands if word in command]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("words", nargs="*", help="run only the commands that contain one of these")
+    parser.add_argument("words", nargs="*", help="run only these benchmarks, such as `logs` or `MODE=repeat`")
     words = parser.parse_args().words
 
     commands = [section["command"] for section in SECTION.finditer(PAGE.read_text())]
-    chosen = [command for command in commands if not words or any(word in command for word in words)]
+    chosen = [command for command in commands if not words or any(command in named(word, commands) for word in words)]
     if not chosen:
         sys.exit(f"no command has such a word; {PAGE.name} has: {', '.join(commands)}")
 
