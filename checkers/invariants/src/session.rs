@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `read` | the value that was read | the version of the write that put it there; none if nothing was there |
 //! | `write` | the value that is written | its own version |
+//! | `delete` | | a version above those that the key has had |
 //!
 //! A process is a session: it sees one state of the system, which may be old, and may move from server to server.
 //! Versions come from the system and grow along one order of all writes: a zxid, a revision.
@@ -99,6 +100,8 @@ pub enum SessionStep {
     Read(i64),
     /// A write that got this version.
     Write(i64),
+    /// A deletion that got this version. It is not judged itself, since that of an absent key gets no new version.
+    Delete(i64),
     /// Another operation, which may have connected the session to another server.
     Other,
 }
@@ -112,6 +115,7 @@ impl SessionStep {
             ("read", _) if may_be_deleted && completion.value.is_null() => None,
             ("read", Some(version)) => Some(SessionStep::Read(version)),
             ("write", Some(version)) => Some(SessionStep::Write(version)),
+            ("delete", Some(version)) => Some(SessionStep::Delete(version)),
             ("read", None) if completion.value == Value::Null => Some(SessionStep::Read(NOTHING)),
             ("read" | "write", None) => None,
             _ => Some(SessionStep::Other),
@@ -136,7 +140,9 @@ impl<O> SeenVersion<O> {
     fn of(step: SessionStep, operation: O) -> Result<SeenVersion<O>, O> {
         match step {
             SessionStep::Read(version) => Ok(SeenVersion { operation, version, is_write: false }),
-            SessionStep::Write(version) => Ok(SeenVersion { operation, version, is_write: true }),
+            SessionStep::Write(version) | SessionStep::Delete(version) => {
+                Ok(SeenVersion { operation, version, is_write: true })
+            }
             SessionStep::Other => Err(operation),
         }
     }
@@ -176,7 +182,7 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
         let before = match step {
             SessionStep::Write(version) => self.top.as_ref().filter(|before| version <= before.version)?,
             SessionStep::Read(version) => self.newest.get(key).filter(|before| version < before.version)?,
-            SessionStep::Other => return None,
+            SessionStep::Delete(_) | SessionStep::Other => return None,
         };
 
         let seen = SeenVersion::of(step, operation.clone()).ok()?;
@@ -253,6 +259,10 @@ impl<O> SeenVersion<O> {
         let events = operation.events();
         if self.version == NOTHING {
             return format!("{did} nothing ({events})");
+        }
+
+        if operation.f() == "delete" {
+            return format!("deleted the key with version {:#x} ({events})", self.version);
         }
 
         format!("{did} {value} of version {:#x} ({events})", self.version)

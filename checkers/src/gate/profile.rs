@@ -50,7 +50,7 @@ impl Checker {
             }
             Checker::Session => Profile {
                 others: Others::AllHarmless,
-                ..Profile::of(&["read", "write"]).using(OrderUse::Clients).allowing_overlaps().showing_all()
+                ..Profile::of(&["read", "write", "delete"]).using(OrderUse::Clients).allowing_overlaps().showing_all()
             },
             Checker::Pairs => Profile::of(&["write", "read"]).observed_by(&["read"]).using(OrderUse::Nothing),
             Checker::Counter => Profile::OF_COUNTERS,

@@ -32,8 +32,8 @@
 //!
 //! If any successful operation has a version, versions are part of the results: all levels but the last require an
 //! order in which the writes of all keys are in the order of their versions, as in [`session`](grudge_checkers_invariants::session). That is
-//! decided in O(n log n) ([`mod@version_order`]). An operation that succeeded without a version then proves nothing by
-//! its place in that order.
+//! decided in O(n log n) ([`mod@version_order`]). A write that succeeded without a version then proves nothing by its
+//! place in that order. A read without one has that of a write of its value ([`mod@versions`]).
 //!
 //! Without versions any order of the writes is possible. Each guarantee is checked together with the stronger ones that
 //! hold: so all guarantees that hold do so with *one* order of the writes, and of two that contradict each other the
@@ -388,22 +388,15 @@ fn sequential_without_failed(record: &RegisterRecord<'_>, guarantees: &Guarantee
         return by_versions(record, OrderMode::Session, || sequential::search(record, limits));
     }
 
-    match guarantees.broken_session() {
-        // A sequential order contains an order of the writes that satisfies all of them.
-        Some((level, witness)) => {
-            let reason = format!("not even {}: {}", level.words(), witness.reason);
-            Verdict::Invalid { witness: Witness { reason, ..witness.clone() } }
-        }
-        None => {
-            let since = Instant::now();
-            match sequential::search(record, limits) {
-                open @ Verdict::Unknown { .. } if since.elapsed() < limits.time => {
-                    as_transactions::sequential(record, &remaining(limits, since)).unwrap_or(open)
-                }
-                verdict => verdict,
+    guarantees.refutation().unwrap_or_else(|| {
+        let since = Instant::now();
+        match sequential::search(record, limits) {
+            open @ Verdict::Unknown { .. } if since.elapsed() < limits.time => {
+                as_transactions::sequential(record, &remaining(limits, since)).unwrap_or(open)
             }
+            verdict => verdict,
         }
-    }
+    })
 }
 
 fn by_versions(record: &RegisterRecord<'_>, mode: OrderMode, by_values: impl FnOnce() -> Verdict) -> Verdict {
@@ -414,9 +407,10 @@ fn by_versions(record: &RegisterRecord<'_>, mode: OrderMode, by_values: impl FnO
         // A search by values ignores the versions, so it can refute the level but not prove it.
         VersionResult::Gap(at) => match by_values() {
             broken @ Verdict::Invalid { .. } => broken,
-            Verdict::Valid | Verdict::Unknown { .. } => Verdict::Unknown {
-                reason: format!("no contradiction found, but these have no version: {}", record.describe(at)),
-            },
+            Verdict::Valid | Verdict::Unknown { .. } => {
+                let refutation = GuaranteeVerdicts::of(record).refutation();
+                refutation.unwrap_or_else(|| Verdict::Unknown { reason: record.lack_of_version(at) })
+            }
         },
     }
 }

@@ -5,6 +5,7 @@ use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Operation, Outcome, Process};
 use grudge_checkers_linearizability::model::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
 use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::Value;
 
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +76,8 @@ pub(super) struct RegisterRecord<'h> {
     pub(super) has_failed_cas: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
+    /// The value of a register that is empty.
+    pub(super) null: Datum,
     pub(super) data: Data,
 }
 
@@ -92,6 +95,7 @@ impl<'h> RegisterRecord<'h> {
     pub(super) fn read(history: &PairedHistory<'h>, rules: &RegisterRules) -> Result<RegisterRecord<'h>, String> {
         let mut data = Data::default();
         let initial = data.intern(&rules.initial);
+        let null = data.intern(&Value::Null);
         let mut record = RegisterRecord {
             calls: Vec::new(),
             keys: Vec::new(),
@@ -101,6 +105,7 @@ impl<'h> RegisterRecord<'h> {
             versioned: false,
             has_failed_cas: false,
             initial,
+            null,
             data,
         };
 
@@ -178,7 +183,7 @@ impl<'h> RegisterRecord<'h> {
         let RegisterCall { access, operation, version, happened, .. } = &self.calls[call];
         let text = |datum: &Datum| self.data.text(*datum);
         let did = match access {
-            RegisterAccess::Read(value) if *value == self.initial && text(value) == "null" => "read nothing".to_owned(),
+            RegisterAccess::Read(value) if *value == self.null => "read nothing".to_owned(),
             RegisterAccess::Read(value) => format!("read {}", text(value)),
             RegisterAccess::Write(value) => format!("wrote {}", text(value)),
             RegisterAccess::Cas(old, new) => format!("replaced {} by {}", text(old), text(new)),
@@ -194,6 +199,11 @@ impl<'h> RegisterRecord<'h> {
     /// Describes a call with its process.
     pub(super) fn describe(&self, call: usize) -> String {
         format!("process {} {}", self.calls[call].operation.process(), self.describe_effect(call))
+    }
+
+    /// Returns the reason of `unknown` for a history without a contradiction, in which this call has no certain version.
+    pub(super) fn lack_of_version(&self, call: usize) -> String {
+        format!("no contradiction found, but this has no certain place among the versions: {}", self.describe(call))
     }
 
     /// Makes a counterexample of the calls.

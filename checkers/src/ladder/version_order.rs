@@ -20,7 +20,7 @@ use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashMap;
 
 use super::record::{CallEvent, RegisterAccess, RegisterRecord};
-use super::versions::{self, NOTHING};
+use super::versions::{NOTHING, Sources, Version, Versions};
 
 /// The order of operations that must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,22 @@ struct KnownVersion {
 
 /// Searches for a legal order that keeps the order of the versions.
 pub(super) fn check_versions(record: &RegisterRecord<'_>, mode: OrderMode) -> VersionResult {
-    let mut versions = match VersionOrder::read(record) {
+    let inferred = Versions::new(record);
+
+    // An order in which no read sees a later write is legal in both modes, but only real time demands one.
+    match check_with(record, &inferred, mode, Sources::Earlier) {
+        VersionResult::Violation(_) if mode == OrderMode::Session => check_with(record, &inferred, mode, Sources::Any),
+        result => result,
+    }
+}
+
+fn check_with(
+    record: &RegisterRecord<'_>,
+    inferred: &Versions<'_, '_>,
+    mode: OrderMode,
+    sources: Sources,
+) -> VersionResult {
+    let mut versions = match VersionOrder::read(record, |at| inferred.of(at, sources)) {
         Ok(versions) => versions,
         Err(witness) => return VersionResult::Violation(witness),
     };
@@ -86,11 +101,11 @@ struct VersionOrder<'r, 'h> {
 
 impl<'r, 'h> VersionOrder<'r, 'h> {
     /// Collects the versions of all keys.
-    fn read(record: &'r RegisterRecord<'h>) -> Result<Self, Witness> {
+    fn read<'v>(record: &'r RegisterRecord<'h>, version_of: impl Fn(usize) -> Version<'v>) -> Result<Self, Witness> {
         let mut versions = VersionOrder {
             record,
             keys: record.keys.iter().map(|_| BTreeMap::new()).collect(),
-            of: versions::of_calls(record),
+            of: (0..record.calls.len()).map(|at| version_of(at).certain()).collect(),
             writers: FxHashMap::default(),
             gap: None,
         };
@@ -111,10 +126,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
 
         for (at, call) in record.calls.iter().enumerate() {
             let RegisterAccess::Read(value) = call.access else { continue };
-            let Some(version) = call.version else { continue };
-            if value == record.initial {
-                continue;
-            }
+            let Version::Reported(version) = version_of(at) else { continue };
 
             // A read may show a version whose write has reported none. All who show a version must agree on its value.
             let new = KnownVersion { value, shown: at, write: None };

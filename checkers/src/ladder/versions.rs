@@ -1,57 +1,205 @@
-//! The version that each call has written or read.
+//! The versions that each call may have written or read.
 //!
-//! A read of the initial value needs care. It may carry no version, or one that no write has: a history may begin when
-//! its keys have versions already, and many stores give an absent key the version 0. And the value may have been written
-//! again, as `null` is by a deletion.
+//! Most calls report their version. That of a read has to be inferred from the writes of its value in three cases:
+//!
+//! - It reports none.
+//! - It has found nothing. Stores give an absent key any version, such as 0.
+//! - It has found the initial value, with a version below all others of its key: a history may begin when its keys have
+//!   versions already.
+//!
+//! A value may have been written several times, as `null` is by deletions, so such a read may have several versions.
 
-use rustc_hash::FxHashSet;
+use grudge_checkers_linearizability::model::Datum;
+use rustc_hash::FxHashMap;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
 
 /// The version of the initial state, which is older than every other.
 pub(super) const NOTHING: i64 = i64::MIN;
 
-/// What the writes of one key say about the reads of its initial value.
-#[derive(Clone, Default)]
-struct KeyWrites {
-    lowest_version: Option<i64>,
-    /// The position of the first call that writes the initial value again.
-    first_reset: Option<usize>,
-    /// The versions of all such calls.
-    resets: FxHashSet<i64>,
+/// The writes from which a read may have its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sources {
+    /// Those that were called before the read returned.
+    Earlier,
+    /// All, since the levels below linearizability ignore real time.
+    Any,
 }
 
-impl KeyWrites {
-    /// Returns the version of a read of the initial value, unless it may have several.
-    fn version_of(&self, read: &RegisterCall<'_>) -> Option<i64> {
-        let Some(first_reset) = self.first_reset else { return Some(NOTHING) };
-        if read.version.is_some_and(|version| self.resets.contains(&version)) {
-            return read.version;
-        }
-
-        let is_oldest = read.version.is_none_or(|version| Some(version) < self.lowest_version);
-        let precedes_resets = read.ret().is_some_and(|ret| ret < first_reset);
-        (is_oldest && precedes_resets).then_some(NOTHING)
-    }
+/// The writes of one value to one key.
+#[derive(Default)]
+struct ValueWrites {
+    /// Those with a version, from the oldest to the newest.
+    versioned: Vec<VersionedWrite>,
+    /// The position of the first call that has reported no version.
+    first_unversioned: Option<usize>,
 }
 
-/// Returns the version of each call, where it is certain.
-pub(super) fn of_calls(record: &RegisterRecord<'_>) -> Vec<Option<i64>> {
-    let mut keys = vec![KeyWrites::default(); record.keys.len()];
-    for call in &record.calls {
-        let Some(value) = call.access.produces() else { continue };
-        let writes = &mut keys[call.key];
-        writes.lowest_version = writes.lowest_version.into_iter().chain(call.version).min();
+impl ValueWrites {
+    fn sort(&mut self) {
+        self.versioned.sort_unstable_by_key(|write| (write.version, write.at));
 
-        if value == record.initial {
-            writes.first_reset.get_or_insert(call.operation.call);
-            writes.resets.extend(call.version);
+        let mut earliest = usize::MAX;
+        for write in self.versioned.iter_mut().rev() {
+            earliest = earliest.min(write.called);
+            write.earliest_from_here = earliest;
         }
     }
 
-    let version = |call: &RegisterCall<'_>| match call.access {
-        RegisterAccess::Read(value) if value == record.initial => keys[call.key].version_of(call),
-        _ => call.version,
-    };
-    record.calls.iter().map(version).collect()
+    /// Returns the writes with a version, up to the newest that was called before a position.
+    fn up_to(&self, horizon: usize) -> &[VersionedWrite] {
+        &self.versioned[..self.versioned.partition_point(|write| write.earliest_from_here < horizon)]
+    }
+}
+
+struct VersionedWrite {
+    version: i64,
+    /// Its number among the calls.
+    at: usize,
+    /// The position of its call.
+    called: usize,
+    /// The earliest such position of this write and the newer ones.
+    earliest_from_here: usize,
+}
+
+/// One version that a call may have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Candidate {
+    pub(super) version: i64,
+    /// The write from which it was inferred.
+    pub(super) source: Option<usize>,
+}
+
+impl Candidate {
+    const INITIAL_STATE: Candidate = Candidate { version: NOTHING, source: None };
+
+    fn of(write: &VersionedWrite) -> Candidate {
+        Candidate { version: write.version, source: Some(write.at) }
+    }
+}
+
+/// The versions in which a key has held the value of a read.
+#[derive(Clone, Copy)]
+pub(super) struct Candidates<'v> {
+    initial_state: Option<Candidate>,
+    writes: &'v [VersionedWrite],
+    /// Only the writes that were called before this position count, which the last of them was.
+    horizon: usize,
+}
+
+impl Candidates<'_> {
+    fn oldest_from(&self, floor: i64) -> Option<Candidate> {
+        let writes = &self.writes[self.writes.partition_point(|write| write.version < floor)..];
+        let written = || writes.iter().find(|write| write.called < self.horizon).map(Candidate::of);
+        self.initial_state.filter(|_| floor == NOTHING).or_else(written)
+    }
+
+    fn newest(&self) -> Option<Candidate> {
+        self.writes.last().map(Candidate::of).or(self.initial_state)
+    }
+}
+
+/// What is known about the version of a call.
+#[derive(Clone, Copy)]
+pub(super) enum Version<'v> {
+    /// The call has reported it.
+    Reported(i64),
+    /// It is a read, and has one of these.
+    Inferred(Candidates<'v>),
+    /// It is a write without a version, or a read that may have seen one.
+    Unknown,
+}
+
+impl Version<'_> {
+    /// Returns the oldest candidate that is not older than `floor`, or else the newest.
+    pub(super) fn closest_to(self, floor: i64) -> Option<Candidate> {
+        match self {
+            Version::Reported(version) => Some(Candidate { version, source: None }),
+            Version::Inferred(candidates) => candidates.oldest_from(floor).or_else(|| candidates.newest()),
+            Version::Unknown => None,
+        }
+    }
+
+    /// Returns the version if there is only one that it can be.
+    pub(super) fn certain(self) -> Option<i64> {
+        let oldest = self.closest_to(NOTHING)?;
+        (self.closest_to(i64::MAX) == Some(oldest)).then_some(oldest.version)
+    }
+}
+
+/// The writes of a history, by which the versions of its reads are inferred.
+pub(super) struct Versions<'r, 'h> {
+    record: &'r RegisterRecord<'h>,
+    /// For each key and value whose reads may need that.
+    writes: FxHashMap<(usize, Datum), ValueWrites>,
+    /// For each key, the lowest version that cannot be that of its initial state.
+    lowest_written: Vec<i64>,
+}
+
+impl<'r, 'h> Versions<'r, 'h> {
+    pub(super) fn new(record: &'r RegisterRecord<'h>) -> Self {
+        let mut writes: FxHashMap<(usize, Datum), ValueWrites> = FxHashMap::default();
+        let mut lowest_written = vec![i64::MAX; record.keys.len()];
+
+        for call in &record.calls {
+            match (call.access, call.version) {
+                (RegisterAccess::Read(value), version)
+                    if version.is_none() || value == record.initial || value == record.null =>
+                {
+                    writes.entry((call.key, value)).or_default();
+                }
+                (_, Some(version)) => lowest_written[call.key] = version.min(lowest_written[call.key]),
+                (_, None) => {}
+            }
+        }
+
+        for (at, call) in record.calls.iter().enumerate() {
+            let Some(value) = call.access.produces() else { continue };
+            let Some(of_value) = writes.get_mut(&(call.key, value)) else { continue };
+            let called = call.operation.call;
+            match call.version {
+                Some(version) => {
+                    of_value.versioned.push(VersionedWrite { version, at, called, earliest_from_here: called })
+                }
+                None => of_value.first_unversioned = of_value.first_unversioned.or(Some(called)),
+            }
+        }
+
+        writes.values_mut().for_each(ValueWrites::sort);
+        Versions { record, writes, lowest_written }
+    }
+
+    /// Returns what is known about the version of a call.
+    pub(super) fn of(&self, at: usize, sources: Sources) -> Version<'_> {
+        let call = &self.record.calls[at];
+        let RegisterAccess::Read(value) = call.access else {
+            return call.version.map_or(Version::Unknown, Version::Reported);
+        };
+
+        if let Some(version) = call.version.filter(|version| self.is_of_a_write(call, value, *version)) {
+            return Version::Reported(version);
+        }
+
+        let horizon = call.ret().filter(|_| sources == Sources::Earlier).unwrap_or(usize::MAX);
+        let of_value = self.writes.get(&(call.key, value));
+        if of_value.and_then(|writes| writes.first_unversioned).is_some_and(|called| called < horizon) {
+            return Version::Unknown;
+        }
+
+        // A value with a version below those of all writes comes from none of them.
+        let precedes_writes = call.version.is_some() && value != self.record.null;
+        let writes = of_value.filter(|_| !precedes_writes).map_or(&[][..], |writes| writes.up_to(horizon));
+        let initial_state = (value == self.record.initial).then_some(Candidate::INITIAL_STATE);
+        Version::Inferred(Candidates { initial_state, writes, horizon })
+    }
+
+    /// Returns true if the version that a read has reported has to be that of a write.
+    fn is_of_a_write(&self, read: &RegisterCall<'_>, value: Datum, version: i64) -> bool {
+        if value == self.record.null {
+            let deletions = self.writes.get(&(read.key, value)).map_or(&[][..], |writes| &writes.versioned);
+            return deletions.binary_search_by_key(&version, |deletion| deletion.version).is_ok();
+        }
+
+        version >= self.lowest_written[read.key]
+    }
 }

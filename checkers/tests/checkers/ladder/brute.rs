@@ -105,7 +105,7 @@ impl<'h> Brute<'h> {
                 Some(self.has_order(|one, other| one.process() == other.process() && returned_before(one, other)))
             }
             Level::Convergent => self.converges(),
-            guarantee if self.versioned => Some(self.keeps_versions(guarantee)),
+            guarantee if self.versioned => self.keeps_versions(guarantee),
             guarantee => self.fits(guarantee),
         }
     }
@@ -145,7 +145,6 @@ impl<'h> Brute<'h> {
                 (Some(_), _) if value.is_null() => {}
                 (Some(version), Some(write)) => drop(next.learnt.insert(write, version)),
                 (Some(_), None) => return None,
-                (None, Some(_)) if value.is_null() => return None,
                 (None, _) => {}
             }
 
@@ -166,14 +165,42 @@ impl<'h> Brute<'h> {
         known.is_sorted_by(|one, other| one < other).then_some(next)
     }
 
-    fn keeps_versions(&self, level: Level) -> bool {
+    /// Tries each version that each read may have. A read that may have seen a write without a version is left out, and
+    /// then only a violation is certain.
+    fn keeps_versions(&self, level: Level) -> Option<bool> {
+        let possible: Vec<Vec<Option<Age>>> = self.operations.iter().map(|it| self.possible_versions(it)).collect();
+        let mut choices = vec![BTreeMap::new()];
+        for (operation, versions) in self.operations.iter().zip(&possible) {
+            let extended = |choice: BTreeMap<usize, Option<Age>>| {
+                versions
+                    .iter()
+                    .map(move |version| choice.clone().into_iter().chain([(operation.call, *version)]).collect())
+            };
+            choices = choices.into_iter().flat_map(extended).collect();
+        }
+
+        let is_kept = choices.iter().any(|choice| self.keeps_chosen_versions(level, choice));
+        let mut all = self.operations.iter().zip(&possible);
+        let is_clear = all.all(|(operation, versions)| operation.f() != "read" || !versions.contains(&None));
+        (is_clear || !is_kept).then_some(is_kept)
+    }
+
+    fn possible_versions(&self, operation: &Operation<'_>) -> Vec<Option<Age>> {
+        let read = found(operation).filter(|_| operation.f() == "read" && version(operation).is_none());
+        let Some(value) = read else { return vec![version(operation)] };
+
+        let sources = (0..self.operations.len()).filter(|&write| self.is_source(write, operation, value));
+        let mut versions: Vec<Option<Age>> = sources.map(|write| version(&self.operations[write])).collect();
+        versions.extend(value.is_null().then_some(Some(Age::MIN)));
+        if versions.is_empty() { vec![None] } else { versions }
+    }
+
+    /// `versions` has that of each operation, by the position of its call.
+    fn keeps_chosen_versions(&self, level: Level, versions: &BTreeMap<usize, Option<Age>>) -> bool {
         let (first, then) = sides(level);
-        let age = |side: Side, operation: &Operation<'_>| -> Option<Age> {
-            match (side, operation.f()) {
-                (Side::Saw, "write") | (Side::Wrote, "read") => None,
-                (_, "read") if found(operation) == Some(&Value::Null) => Some(version(operation).unwrap_or(i64::MIN)),
-                _ => version(operation),
-            }
+        let age = |side: Side, operation: &Operation<'_>| match (side, operation.f()) {
+            (Side::Saw, "write") | (Side::Wrote, "read") => None,
+            _ => versions[&operation.call],
         };
 
         self.pairs(level).all(|(one, other)| match (age(first, one), age(then, other)) {

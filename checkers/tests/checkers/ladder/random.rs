@@ -41,7 +41,7 @@ pub fn case(rng: &mut ChaCha8Rng) -> Case {
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {
-    let unique = rng.random_ratio(5, 6);
+    let unique = rng.random_ratio(2, 3);
     let versioned = rng.random_ratio(1, 3);
     let gaps = versioned && rng.random_ratio(1, 5);
     let users = rng.random_ratio(1, 3);
@@ -66,7 +66,9 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                 let key = keys[rng.random_range(0..keys.len())];
                 next_value += 1;
 
-                let fresh = json!(if unique { next_value } else { rng.random_range(1..4) });
+                // One of the repeated values is `null`, whose write is a deletion.
+                let number = if unique { next_value } else { rng.random_range(0..3) };
+                let fresh = if number == 0 { Value::Null } else { json!(number) };
                 let (f, argument) = match rng.random_range(0..5) {
                     0 | 1 if left >= quiet => ("write", fresh),
                     2 if left >= quiet && rng.random_ratio(1, 2) => {
@@ -131,7 +133,10 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
 /// Returns the value and version at a node that is up to `lag` writes behind.
 fn seen(rng: &mut ChaCha8Rng, log: &[Write], key: &str, lag: usize) -> (Value, Option<i64>) {
     let known = log.len() - rng.random_range(0..=lag.min(log.len()));
-    match log[..known].iter().rposition(|write| write.key == key) {
+    let last = log[..known].iter().rposition(|write| write.key == key);
+
+    // An absent key has no version, even if its deletion had one.
+    match last.filter(|&at| !log[at].value.is_null()) {
         Some(at) => (log[at].value.clone(), Some(at as i64 + 1)),
         None => (Value::Null, None),
     }

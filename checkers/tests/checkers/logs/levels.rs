@@ -83,8 +83,82 @@ fn a_deleted_key_may_have_the_version_0() {
 }
 
 #[test]
-fn a_later_deletion_does_not_excuse_a_read_of_nothing() {
+fn a_later_deletion_does_not_excuse_a_session_that_finds_nothing() {
     let rows = ["a,write,x,1,13", "a,read,x,,", "b,delete,x,,14"];
-    assert_says(&judged(&rows, "read-your-writes", false), "unknown", "--one-version-counter");
     assert_says(&judged(&rows, "session", false), "invalid", "read your writes");
+}
+
+/// Judges the operations of one key, whose versions keep growing after a deletion.
+fn with_one_counter(rows: &[&str], model: &str, initial: Option<i64>) -> String {
+    let timed = (1..).zip(rows).map(|(turn, row)| format!("{turn}0,{turn}5,ok,{row}\n"));
+    let file = format!("start,end,type,process,f,value,version\n{}", String::from_iter(timed));
+
+    let mut request = request(Some(model), 0);
+    request.request.assumptions.has_one_version_counter = true;
+    request.request.assumptions.initial = initial.map(Into::into);
+    said(&judge(&[&file], &request))
+}
+
+#[test]
+fn a_deleted_key_may_have_the_version_0_whatever_it_held_at_first() {
+    assert_says(&with_one_counter(&["a,delete,,11", "a,read,,0"], "ladder", Some(100)), "valid", "");
+}
+
+#[test]
+fn the_version_tells_the_initial_value_from_a_later_write_of_it() {
+    let reading = |read| with_one_counter(&["a,write,1,11", "a,write,0,12", read], "read-your-writes", Some(0));
+    assert_says(&reading("a,read,0,12"), "valid", "");
+    assert_says(&reading("a,read,0,5"), "invalid", "and then read 0 with version 5");
+}
+
+#[test]
+fn the_version_of_the_initial_value_is_below_those_of_the_writes() {
+    let rows = ["a,read,100,20", "a,write,1,11"];
+    assert_says(&with_one_counter(&rows, "writes-follow-reads", Some(100)), "invalid", "version 20");
+}
+
+#[test]
+fn an_older_deletion_does_not_excuse_a_read_of_nothing() {
+    let rows = ["a,delete,,12", "a,write,2,13", "a,read,,"];
+    assert_says(&with_one_counter(&rows, "read-your-writes", None), "invalid", "and then read nothing");
+}
+
+#[test]
+fn a_value_may_not_come_back_after_its_deletion_was_seen() {
+    let seen = ["a,write,1,11", "a,delete,,12", "b,read,1,11", "b,read,,0"];
+    assert_says(&with_one_counter(&seen, "monotonic-reads", None), "valid", "");
+
+    let back = [&seen[..], &["b,read,1,11"]].concat();
+    assert_says(&with_one_counter(&back, "monotonic-reads", None), "invalid", "read nothing");
+}
+
+#[test]
+fn a_read_without_a_version_has_that_of_its_write() {
+    let rows = ["a,write,1,11", "a,write,2,12", "a,read,1,"];
+    assert_says(&with_one_counter(&rows, "read-your-writes", None), "invalid", "and then read 1");
+}
+
+#[test]
+fn an_inferred_version_may_have_begun_again_after_a_deletion() {
+    let rows = ["a,write,x,1,5", "b,read,x,1,", "a,delete,x,,6", "a,write,x,2,1", "b,read,x,2,"];
+    assert_says(&judged(&rows, "monotonic-reads", false), "unknown", "may begin again");
+}
+
+#[test]
+fn a_read_that_only_a_later_write_explains_proves_nothing() {
+    let rows = ["a,write,1,13", "a,read,,", "b,delete,,14"];
+    assert_says(&with_one_counter(&rows, "read-your-writes", None), "unknown", "began after the read had ended");
+    assert_says(&with_one_counter(&rows, "linearizable", None), "invalid", "");
+}
+
+#[test]
+fn a_session_may_not_read_what_it_has_deleted() {
+    let rows = ["a,write,x,1,11", "a,delete,x,,12", "a,read,x,1,11"];
+    assert_says(&judged(&rows, "session", false), "invalid", "deleted the key");
+}
+
+#[test]
+fn the_deletion_of_an_absent_key_needs_no_new_version() {
+    let rows = ["a,write,x,1,11", "a,delete,y,,11", "a,read,x,1,11"];
+    assert_says(&judged(&rows, "session", false), "valid", "");
 }

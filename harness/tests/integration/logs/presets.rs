@@ -181,6 +181,13 @@ fn a_proposal_says_that_a_log_has_further_times() {
 }
 
 #[test]
+fn a_proposal_knows_further_times_that_are_numbers() {
+    let log = "action,key,result,login_ts,request_ts,end_ts\nget,a,ok,1777881600000,1777882200000,1777882200020\n";
+    let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);
+    assert!(refusal.contains("# Other columns have times, too."), "{refusal}");
+}
+
+#[test]
 fn a_proposal_does_not_accuse_a_log_that_begins_with_data() {
     let log = "began,ended,verb,key,status,value\n1,2,GET,a,200,x\n3,4,PUT,a,200,y\n5,6,GET,a,200,y\n";
     let refusal = text(&check_piped(&["-"], log.as_bytes()).stderr);

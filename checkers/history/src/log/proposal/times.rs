@@ -31,8 +31,11 @@ pub(super) fn settle(survey: &Survey, mapping: &Mapping, columns: &mut BTreeMap<
     }
 
     // A row may have further times, such as that of a login, and no rule tells which belong to its request.
+    let looks_like_time = |cell: &str| {
+        cell.contains(':') || cell.parse().is_ok_and(|number: f64| unit_of_recent_date(number as i64).is_some())
+    };
     let has_times = |other: &usize| {
-        survey.column(*other).any(|cell| cell.contains(':')) && of_column(survey, *other).iter().any(Option::is_some)
+        survey.column(*other).any(looks_like_time) && of_column(survey, *other).iter().any(Option::is_some)
     };
     let mut unused = (0..survey.columns.len()).filter(|other| !columns.values().any(|used| used == other));
     if columns.contains_key(&Field::Start) && columns.contains_key(&Field::End) && unused.any(|other| has_times(&other))

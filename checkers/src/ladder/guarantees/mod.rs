@@ -1,7 +1,7 @@
 //! The session guarantees, and monotonic reads per user.
 //!
 //! Each guarantee says: of two operations of a session, one before the other, the version that the first read or wrote
-//! is not newer than that of the second. With versions this is looked up, in O(n log n).
+//! is not newer than that of the second. With versions this is looked up ([`mod@by_versions`]).
 //!
 //! Without versions each such pair is an edge between writes, from old to new: the source of a read is the only write
 //! of its value, or the initial state. Consider the strongly connected components of this graph. There is an order of
@@ -14,6 +14,8 @@
 //! To keep the number of edges small, the past of a session is a chain of nodes: each node is as new as the newest
 //! operation before it, whatever the order is, so chains rule out no order.
 
+mod by_versions;
+
 use std::collections::VecDeque;
 
 use grudge_checkers_core::verdict::{Verdict, Witness};
@@ -23,8 +25,8 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::Level;
 use super::record::{CallEvent, RegisterAccess, RegisterCall, RegisterRecord};
-use super::{Level, versions};
 
 /// The verdicts, in the order of the levels.
 pub(super) struct GuaranteeVerdicts {
@@ -81,7 +83,8 @@ const GUARANTEES: [Guarantee; 5] = {
 
 impl GuaranteeVerdicts {
     pub(super) fn of(record: &RegisterRecord<'_>) -> GuaranteeVerdicts {
-        let verdicts = if record.versioned { by_versions(record) } else { ValueOrder::new(record).judge(&GUARANTEES) };
+        let verdicts =
+            if record.versioned { by_versions::judge(record) } else { ValueOrder::new(record).judge(&GUARANTEES) };
         GuaranteeVerdicts { verdicts }
     }
 
@@ -91,11 +94,15 @@ impl GuaranteeVerdicts {
         found.map_or(Verdict::Valid, |(_, verdict)| verdict)
     }
 
-    /// Returns the first violation within the session of one process.
-    pub(super) fn broken_session(&self) -> Option<(Level, &Witness)> {
+    /// Returns the first violation within the session of one process, as the verdict on a stronger level. A sequential
+    /// order contains an order of the writes that satisfies all guarantees.
+    pub(super) fn refutation(&self) -> Option<Verdict> {
         let sessions = self.verdicts.iter().filter(|(level, _)| *level != Level::MonotonicPerUser);
         sessions.into_iter().find_map(|(level, verdict)| match verdict {
-            Verdict::Invalid { witness } => Some((*level, witness)),
+            Verdict::Invalid { witness } => {
+                let reason = format!("not even {}: {}", level.words(), witness.reason);
+                Some(Verdict::Invalid { witness: Witness { reason, ..witness.clone() } })
+            }
             Verdict::Valid | Verdict::Unknown { .. } => None,
         })
     }
@@ -121,6 +128,8 @@ struct ChainLink {
     call: usize,
     /// The link before it.
     before: Option<usize>,
+    /// The last link that was complete when the call began, if the guarantee compares the call with that.
+    follows: Option<usize>,
 }
 
 impl Guarantee {
@@ -150,9 +159,10 @@ impl Guarantee {
             }
 
             // An operation joins the past of its session only when it returns.
-            order.uses.extend(waiting.remove(&at).map(|before| (at, before)));
+            let follows = waiting.remove(&at);
+            order.uses.extend(follows.map(|before| (at, before)));
             if self.before.has(call) {
-                let link = ChainLink { call: at, before: heads.get(&place).copied() };
+                let link = ChainLink { call: at, before: heads.get(&place).copied(), follows };
                 heads.insert(place, order.links.len());
                 order.links.push(link);
             }
@@ -170,36 +180,6 @@ impl Guarantee {
             false => format!("{first}, and then the same user as process {other} {then}"),
         }
     }
-}
-
-/// Checks each guarantee by the versions that the system gave.
-fn by_versions(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
-    let versions = versions::of_calls(record);
-
-    let judge = |guarantee: Guarantee| {
-        let SessionOrder { links, uses } = guarantee.session_order(record);
-        // For each link the newest version so far, with its call.
-        let mut newest: Vec<Option<(i64, usize)>> = Vec::with_capacity(links.len());
-        for ChainLink { call, before } in &links {
-            let own = versions[*call].map(|version| (version, *call));
-            let before = before.and_then(|before| newest[before]);
-            newest.push(if own.map(|own| own.0) > before.map(|before| before.0) { own } else { before });
-        }
-
-        for (after, before) in uses {
-            let Some(own) = versions[after] else { continue };
-            let Some((seen, before)) = newest[before] else { continue };
-
-            // A read may see the same version again, but a write has to make a newer one.
-            if own < seen || (own == seen && guarantee.after == VersionSide::Written) {
-                let reason = guarantee.reason(record, before, after);
-                return Verdict::Invalid { witness: record.witness(reason, [before, after]) };
-            }
-        }
-
-        Verdict::Valid
-    };
-    GUARANTEES.into_iter().map(|guarantee| (guarantee.level, judge(guarantee))).collect()
 }
 
 /// The write from which a read has its value.
@@ -323,7 +303,7 @@ impl<'r, 'h> ValueOrder<'r, 'h> {
     fn add(&self, guarantee: &Guarantee, edges: &mut WriteEdges) {
         let SessionOrder { links, uses } = guarantee.session_order(self.record);
         let first = edges.nodes;
-        for (at, ChainLink { call, before }) in links.iter().enumerate() {
+        for (at, ChainLink { call, before, .. }) in links.iter().enumerate() {
             let to = first + at;
             edges.edges.extend(before.map(|before| WriteEdge { from: first + before, to, because: None }));
             let from = self.node(guarantee.before, *call);
