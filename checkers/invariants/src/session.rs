@@ -25,7 +25,7 @@ use grudge_checkers_core::diagnosis::{Diagnosis, ViolationName};
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Action, History, Operation, Outcome, Process};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
 /// Checks the session guarantees of each process.
@@ -49,9 +49,14 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         first_deletions.entry(deletion.key()).or_insert(deletion.call);
     }
 
+    // A read of `null` with the version of such a write has seen that write. In a history without values, all are so.
+    let is_empty_write = |operation: &&Operation<'_>| operation.f() == "write" && operation.invoke.value.is_null();
+    let empty_writes = FxHashSet::from_iter(history.operations().iter().filter(is_empty_write).filter_map(state_of));
+
     for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
         let may_be_deleted = first_deletions.get(&operation.key()).is_some_and(|call| Some(*call) < operation.ret);
-        let Some(step) = SessionStep::of(operation, may_be_deleted) else { continue };
+        let has_seen_write = state_of(operation).is_some_and(|state| empty_writes.contains(&state));
+        let Some(step) = SessionStep::of(operation, may_be_deleted && !has_seen_write) else { continue };
         has_versions |= step.has_version();
 
         // An operation joins the past of its session only when it has returned.
@@ -71,6 +76,11 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         return Diagnosis::unknown(NO_VERSIONS);
     }
     Diagnosis::valid()
+}
+
+/// Returns the key and the version that an operation has read or written.
+fn state_of<'h>(operation: &Operation<'h>) -> Option<(Option<&'h str>, i64)> {
+    Some((operation.key(), operation.completion?.version?))
 }
 
 /// Returns true if an operation with this name and argument empties its key.

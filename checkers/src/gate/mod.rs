@@ -15,6 +15,7 @@ mod canonical;
 mod census;
 mod conflicts;
 mod initial;
+mod levels;
 mod log;
 pub(crate) mod lost_tokens;
 mod profile;
@@ -39,6 +40,7 @@ pub use grudge_checkers_history::time_jump::TimeJump;
 use grudge_checkers_history::{Event, ReadError, Tape};
 use grudge_checkers_linearizability::model::Told;
 use grudge_checkers_linearizability::verify::Proof;
+pub(crate) use levels::judge_each_level;
 pub(crate) use log::LogGate;
 pub use run::{RunGate, Scope};
 
@@ -233,6 +235,13 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
 
     if pass.lacks_values() && !pass.census.unused_fields().is_empty() {
         return Err(Refusal::NoValues(pass.census.unused_fields()));
+    }
+
+    // Of the counterexamples to the levels, the pass has questioned only the first.
+    let has_open_versions = pass.census.has_versions() && !assumptions.has_one_version_counter;
+    let is_invalid = matches!(pass.judgement.verdict, Verdict::Invalid { .. });
+    if pass.criterion.checker() == Some(Checker::Ladder) && has_open_versions && is_invalid {
+        return judge_each_level(request, |of_level| judge(tape, &of_level), |judged| judged);
     }
 
     let has_keyed_versions = pass.census.has_keyed_versions();

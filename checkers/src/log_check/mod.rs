@@ -13,7 +13,6 @@ mod drawing;
 mod expiries;
 mod initial;
 mod inquiry;
-mod ladder;
 mod linearized;
 mod on_graph;
 mod outcome;
@@ -44,7 +43,7 @@ pub use strategy::StrategyName;
 use trial::Trial;
 
 use crate::checker::Checker;
-use crate::gate::{Criterion, Judged, LogGate, Refusal, Request, lost_tokens};
+use crate::gate::{Criterion, Judged, LogGate, Refusal, Request, judge_each_level, lost_tokens};
 use crate::guess::Guess;
 
 /// The most operations of a log for which its offsets, or the skew that would explain it, are searched unasked.
@@ -108,8 +107,12 @@ pub fn judge(mut log: OperationLog, request: &LogRequest) -> Result<JudgedLog, R
     if (skew > 0 || request.finds_skew) && log.has_doubtful_unit() {
         return Err(Refusal::NoTimeUnit);
     }
-    if criterion.checker() == Some(Checker::Ladder) && request.request.assumptions.has_unknown_initial {
-        return ladder::judge_each_level(&log, request);
+
+    let stated = &request.request.assumptions;
+    let depends_on_level = stated.has_unknown_initial || (log.has_versions() && !stated.has_one_version_counter);
+    if criterion.checker() == Some(Checker::Ladder) && depends_on_level {
+        let judge_level = |of_level| judge(log.clone(), &LogRequest { request: of_level, ..request.clone() });
+        return judge_each_level(&request.request, judge_level, |answer| &mut answer.judged);
     }
 
     let gate = LogGate::prepare(&mut log, &criterion, request);

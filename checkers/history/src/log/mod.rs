@@ -215,7 +215,13 @@ impl OperationLog {
     #[doc(hidden)]
     pub fn has_keyed_versions(&self) -> bool {
         let has_keys = self.is_keyed || self.store.keys.len() > 0;
-        has_keys && self.ops().any(|op| self.store.detail(op, Detail::Version).is_some())
+        has_keys && self.has_versions()
+    }
+
+    /// Returns true if any of its operations has a version.
+    #[doc(hidden)]
+    pub fn has_versions(&self) -> bool {
+        self.ops().any(|op| self.store.detail(op, Detail::Version).is_some())
     }
 
     /// Returns the operations that have the word `false` anywhere, without parsing their values.

@@ -34,10 +34,19 @@ pub fn case(rng: &mut ChaCha8Rng) -> Case {
         let case = any_case(rng);
         let versions = case.history.events.iter().filter_map(|event| Some((event.version?, event.key.clone()?)));
         let mut of: BTreeMap<i64, String> = BTreeMap::new();
-        if versions.into_iter().all(|(version, key)| *of.entry(version).or_insert_with(|| key.clone()) == key) {
+        if versions.into_iter().all(|(version, key)| *of.entry(version).or_insert_with(|| key.clone()) == key)
+            && !has_doubtful_deletion(&case.history)
+        {
             return case;
         }
     }
+}
+
+/// Returns true if a deletion shares its version, as that of an absent key does. The reference does not know those.
+fn has_doubtful_deletion(history: &History) -> bool {
+    let versioned = || history.events.iter().filter(|event| event.version.is_some());
+    let mut deletions = versioned().filter(|event| event.f == "write" && event.value.is_null());
+    deletions.any(|deletion| versioned().filter(|event| event.version == deletion.version).count() > 1)
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {

@@ -162,3 +162,36 @@ fn the_deletion_of_an_absent_key_needs_no_new_version() {
     let rows = ["a,write,x,1,11", "a,delete,y,,11", "a,read,x,1,11"];
     assert_says(&judged(&rows, "session", false), "valid", "");
 }
+
+#[test]
+fn a_second_deletion_may_repeat_the_version_of_the_first() {
+    let rows = ["a,write,1,11", "a,delete,,12", "a,delete,,12", "a,write,2,13"];
+    assert_says(&with_one_counter(&rows, "monotonic-writes", None), "valid", "");
+}
+
+#[test]
+fn a_session_without_values_is_judged_by_its_versions() {
+    let rows = ["a,write,x,,11", "a,write,x,,12", "a,read,x,,11"];
+    assert_says(&judged(&rows, "session", false), "invalid", "read your writes");
+}
+
+#[test]
+fn no_line_of_the_ladder_compares_the_versions_of_two_keys() {
+    let rows = ["a,write,y,2,2", "b,read,y,,", "a,write,x,1,1"];
+    assert_says(&judged(&rows, "ladder", false), "invalid", "monotonic writes: unknown");
+}
+
+#[test]
+fn the_ladder_does_not_say_that_a_level_holds_which_the_versions_put_in_doubt() {
+    let rows = ["b,write,x,1,11", "a,delete,x,,12", "a,read,x,1,11"];
+    assert_says(&judged(&rows, "ladder", false), "invalid", "read your writes: unknown");
+}
+
+#[test]
+fn the_ladder_of_a_history_has_the_same_doubt_as_that_of_a_log() {
+    let history = crate::steps::history("1 write 1 1 11; 2 delete null null 12; 2 read null 1 11");
+    let judged = grudge_checkers::gate::judge(&history, &request(Some("ladder"), 0).request).expect("the request fits");
+
+    let notes = judged.judgement.notes.join("\n");
+    assert!(notes.contains("linearizable: broken") && notes.contains("read your writes: unknown"), "{notes}");
+}
