@@ -238,9 +238,9 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
     }
 
     // Of the counterexamples to the levels, the pass has questioned only the first.
-    let has_open_versions = pass.census.has_versions() && !assumptions.has_one_version_counter;
+    let has_open_versions = || !assumptions.has_one_version_counter && versions::are_on(tape);
     let is_invalid = matches!(pass.judgement.verdict, Verdict::Invalid { .. });
-    if pass.criterion.checker() == Some(Checker::Ladder) && has_open_versions && is_invalid {
+    if pass.criterion.checker() == Some(Checker::Ladder) && is_invalid && has_open_versions() {
         return judge_each_level(request, |of_level| judge(tape, &of_level), |judged| judged);
     }
 
