@@ -34,6 +34,7 @@
 #                      ONCE=1 for one search with all mechanisms: minutes
 # make bench-locks ZooKeeper's lock beside that of Redis
 # make bench-logs  a million rows from ten hosts whose clocks differ
+# make bench-sizes how large a history of each model is decided in ten seconds
 # make bench-maelstrom the rate of Maelstrom's `echo`, and the time to its first operation; NODE=PATH for another program
 # make bench-mutants   how many mutants of the replicas `grudge explore` finds; UNSEEN=1 for the half that it is not tuned on
 # make bench-network   how long a partition takes until it is proven, and what the packets' switch costs
@@ -112,6 +113,10 @@ bench-locks: build python
 
 bench-logs: build
 	python3 harness/benches/logs.py $(GRUDGE)
+
+.PHONY: bench-sizes
+bench-sizes: build
+	python3 -B harness/benches/sizes.py $(GRUDGE)
 
 bench-maelstrom: build
 	python3 harness/benches/maelstrom.py $(GRUDGE) $(NODE)
@@ -374,7 +379,7 @@ ruff: python
 	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
-	  harness/benches/logs.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
+	  harness/benches/logs.py harness/benches/sizes.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
 	  $(PYTHON_PACKAGE) $(DEFECTS_BENCHMARK) .ci/book .ci/containers harness/benches/plans.py docs/examples/shop harness/tests/integration/applications \
 	  harness/pins harness/tests/integration/differential harness/tests/integration/logs harness/tests/integration/processes.py .ci/stock-clients/features_test.py
 

@@ -243,7 +243,6 @@ class Benchmark:
         return self.results.outcome_of(key, lambda: self.run_test(defect, faults))
 
     def run_search(self, defect: Defect) -> Outcome:
-        self.install(defect)
         command = [self.grudge, "explore", *defect.arguments(), "--jobs", "1", "--seed", str(self.seed), "--fresh"]
         command += ["--budget", f"{self.seconds * SLOWDOWN}s", "--shrink", "0s", "--json", "--quiet"]
         command += ["--without", self.without] if self.without else []
@@ -278,7 +277,6 @@ class Benchmark:
         return False
 
     def run_test(self, defect: Defect, faults: list[str]) -> Outcome:
-        self.install(defect)
         command = [self.grudge, "test", *defect.arguments(), *faults, "--quiet"]
 
         with self.store_for(f"{defect.name}-one-fault") as store, measured([*command, "--store", str(store)]) as test:
@@ -418,6 +416,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", nargs="+", metavar="NAME", help="these defects of the half")
     parser.add_argument("--seconds", type=int, default=180, help="the CPU time of each search")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--jobs", type=int, default=1, help="the number of searches that run side by side")
     parser.add_argument("--without", metavar="SOURCES", help="parts of the search to switch off, separated by commas")
     parser.add_argument("--results", type=Path, default=Path(os.devnull), help="keep outcomes here, and reuse them")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the stores below this folder")
@@ -455,12 +454,18 @@ def main() -> None:
         results=Results(options.results),
     )
 
+    # An installation would disturb the searches beside it.
+    for defect in defects:
+        benchmark.install(defect)
+
     searches: dict[str, Outcome] = {}
+    with ThreadPoolExecutor(options.jobs) as pool:
+        for defect, outcome in zip(defects, pool.map(benchmark.search, defects), strict=True):
+            searches[defect.name] = outcome
+            print(line_of(defect, outcome, options.controls), flush=True)
+
     tests: dict[str, Outcome] = {}
     for defect in defects:
-        searches[defect.name] = benchmark.search(defect)
-        print(line_of(defect, searches[defect.name], options.controls), flush=True)
-
         if options.one_fault and defect.one_fault:
             test = tests[defect.name] = benchmark.test(defect, defect.one_fault)
             verdict = test.error or ("shown" if test.found else "NOT SHOWN")
