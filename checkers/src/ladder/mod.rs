@@ -363,7 +363,11 @@ fn remaining(limits: &Limits, since: Instant) -> Limits {
 /// needed; otherwise a search by values can only show that there is no linearization.
 fn linearizable(history: &History, record: &RegisterRecord<'_>, rules: &RegisterRules, limits: &Limits) -> Verdict {
     let by_values = || search_by_values(history, rules, limits);
-    if record.versioned { by_versions(record, OrderMode::RealTime, by_values) } else { by_values() }
+    if !record.versioned {
+        return by_values();
+    }
+
+    by_versions(record, OrderMode::RealTime, by_values, || GuaranteeVerdicts::of(record).refutation())
 }
 
 fn search_by_values(history: &History, rules: &RegisterRules, limits: &Limits) -> Verdict {
@@ -385,7 +389,12 @@ fn sequential(record: &RegisterRecord<'_>, guarantees: &GuaranteeVerdicts, limit
 
 fn sequential_without_failed(record: &RegisterRecord<'_>, guarantees: &GuaranteeVerdicts, limits: &Limits) -> Verdict {
     if record.versioned {
-        return by_versions(record, OrderMode::Session, || sequential::search(record, limits));
+        return by_versions(
+            record,
+            OrderMode::Session,
+            || sequential::search(record, limits),
+            || guarantees.refutation(),
+        );
     }
 
     guarantees.refutation().unwrap_or_else(|| {
@@ -399,7 +408,13 @@ fn sequential_without_failed(record: &RegisterRecord<'_>, guarantees: &Guarantee
     })
 }
 
-fn by_versions(record: &RegisterRecord<'_>, mode: OrderMode, by_values: impl FnOnce() -> Verdict) -> Verdict {
+/// Decides a level by the versions. If they leave a gap, the values or a session guarantee may still refute it.
+fn by_versions(
+    record: &RegisterRecord<'_>,
+    mode: OrderMode,
+    by_values: impl FnOnce() -> Verdict,
+    by_guarantees: impl FnOnce() -> Option<Verdict>,
+) -> Verdict {
     match version_order::check_versions(record, mode) {
         VersionResult::Order => Verdict::Valid,
         VersionResult::Violation(witness) => Verdict::Invalid { witness },
@@ -408,8 +423,7 @@ fn by_versions(record: &RegisterRecord<'_>, mode: OrderMode, by_values: impl FnO
         VersionResult::Gap(at) => match by_values() {
             broken @ Verdict::Invalid { .. } => broken,
             Verdict::Valid | Verdict::Unknown { .. } => {
-                let refutation = GuaranteeVerdicts::of(record).refutation();
-                refutation.unwrap_or_else(|| Verdict::Unknown { reason: record.lack_of_version(at) })
+                by_guarantees().unwrap_or_else(|| Verdict::Unknown { reason: record.lack_of_version(at) })
             }
         },
     }

@@ -135,25 +135,13 @@ impl<'h> RegisterRecord<'h> {
 
         record.sessions = sessions.len();
         record.users = users.len();
-        record.forget_repeated_versions_of_deletions();
         Ok(record)
     }
 
-    /// The deletion of an absent key changes nothing, so a store such as etcd answers it with the version of an earlier
-    /// write.
-    fn forget_repeated_versions_of_deletions(&mut self) {
-        let deletion = RegisterAccess::Write(self.null);
-        if self.calls.iter().all(|call| call.access != deletion) {
-            return;
-        }
-
-        let mut seen = FxHashSet::default();
-        for call in self.calls.iter_mut().filter(|call| call.access != RegisterAccess::Read(self.null)) {
-            let is_repeated = call.version.is_some_and(|version| !seen.insert(version));
-            if is_repeated && call.access == deletion {
-                call.version = None;
-            }
-        }
+    /// Returns true if a call may have the same version as the write before it. The deletion of an absent key changes
+    /// nothing, so a store such as etcd answers it with the newest version that it has.
+    pub(super) fn may_repeat_version(&self, call: usize) -> bool {
+        self.calls[call].access == RegisterAccess::Write(self.null)
     }
 
     /// Parses the operation on a register. None if it did not happen, or shows nothing.

@@ -12,7 +12,11 @@
 //! Operations that succeeded without a version are left out: a contradiction between the others is still one, but
 //! without a contradiction the result is unknown. If a read found a value for which no write reported a version, the
 //! write is the one of unknown outcome with that value, if there is only one.
+//!
+//! The deletion of an absent key may repeat the newest version. The versions do not show whether the key was absent, so
+//! the result is also unknown if the only contradiction is that a deletion has the same place as another call.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use grudge_checkers_core::verdict::Witness;
@@ -114,14 +118,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             let Some(value) = call.access.produces() else { continue };
             versions.writers.entry((call.key, value)).or_default().push(at);
             let Some(version) = call.version else { continue };
-            let new = KnownVersion { value, shown: at, write: Some(at) };
-
-            if let Some(other) = versions.keys[call.key].insert(version, new) {
-                let one = record.describe(other.shown);
-                let two = record.describe(at);
-                let reason = format!("two writes have the same version: {one}, and {two}");
-                return Err(record.witness(reason, [other.shown, at]));
-            }
+            versions.add_write(at, value, version)?;
         }
 
         for (at, call) in record.calls.iter().enumerate() {
@@ -144,8 +141,29 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         Ok(versions)
     }
 
-    /// Assigns reads without a version to the only write of their value. If a call that happened has no version
-    /// afterwards, it is the gap.
+    /// Notes the version that a write has made.
+    fn add_write(&mut self, at: usize, value: Datum, version: i64) -> Result<(), Witness> {
+        let record = self.record;
+        let new = KnownVersion { value, shown: at, write: Some(at) };
+        let known = self.keys[record.calls[at].key].entry(version).or_insert(new);
+        let other = known.shown;
+
+        // Of the writes that have emptied a key with one version, all but one have found it absent.
+        if other == at || (known.value == value && record.may_repeat_version(at)) {
+            return Ok(());
+        }
+        if known.value == value && record.may_repeat_version(other) {
+            *known = new;
+            return Ok(());
+        }
+
+        let one = record.describe(other);
+        let two = record.describe(at);
+        Err(record.witness(format!("two writes have the same version: {one}, and {two}"), [other, at]))
+    }
+
+    /// Assigns reads without a version to the only write of their value, whose version may be known only now, from
+    /// another read. If a call that happened has no version afterwards, it is the gap.
     fn find_sources(&mut self) {
         for (at, call) in self.record.calls.iter().enumerate() {
             if let (RegisterAccess::Read(value), None) = (call.access, self.of[at]) {
@@ -249,7 +267,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
     }
 
     /// Places each call.
-    fn place(&self, mode: OrderMode) -> Result<(), Witness> {
+    fn place(&mut self, mode: OrderMode) -> Result<(), Witness> {
         let record = self.record;
 
         // In real time all calls are ordered together, otherwise only those of one session.
@@ -285,7 +303,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
     }
 
     /// Checks that a call can come after all that comes before it.
-    fn check(&self, at: usize, NewestPlace { place, by }: NewestPlace) -> Result<(), Witness> {
+    fn check(&mut self, at: usize, NewestPlace { place, by }: NewestPlace) -> Result<(), Witness> {
         let record = self.record;
         let Some(version) = self.of[at] else { return Ok(()) };
         let Some(by) = by else { return Ok(()) };
@@ -301,15 +319,20 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         // A write's own place has to be above all that comes before it.
         if record.calls[at].access.produces().is_some() {
             let shown = versions.get(&version).map_or(at, |version| version.shown);
-            return match place < version {
-                true => Ok(()),
-                false => Err(record.witness(reason(""), [at, by, shown].into_iter().chain(shows_place))),
+            return match place.cmp(&version) {
+                Ordering::Less => Ok(()),
+                Ordering::Equal if record.may_repeat_version(at) => self.leave_unplaced(at),
+                _ => Err(record.witness(reason(""), [at, by, shown].into_iter().chain(shows_place))),
             };
         }
 
         // A read's place has to be below the next version of its key.
         let above = (std::ops::Bound::Excluded(version), std::ops::Bound::Unbounded);
+        let is_absent = record.calls[at].access == RegisterAccess::Read(record.null);
         match versions.range(above).next() {
+            Some((next, known)) if *next == place && is_absent && record.may_repeat_version(known.shown) => {
+                self.leave_unplaced(known.shown)
+            }
             Some((next, KnownVersion { shown, .. })) if *next <= place => {
                 let more = if *shown == by {
                     String::new()
@@ -320,5 +343,11 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Notes that a call has no certain place, which is no contradiction.
+    fn leave_unplaced(&mut self, at: usize) -> Result<(), Witness> {
+        self.gap.get_or_insert(at);
+        Ok(())
     }
 }

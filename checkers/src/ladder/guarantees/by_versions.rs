@@ -60,7 +60,8 @@ impl Guarantee {
             let Some(Candidate { version: own, source }) = version_of(after).closest_to(seen.version) else { continue };
 
             // A read may see the same version again, but a write has to make a newer one.
-            if own < seen.version || (own == seen.version && self.after == VersionSide::Written) {
+            let needs_newer = self.after == VersionSide::Written && !record.may_repeat_version(after);
+            if own < seen.version || (own == seen.version && needs_newer) {
                 let causes = std::iter::successors(Some(seen), |cause| newest[cause.raised_by?]);
                 let earlier = causes.flat_map(|cause| cause.source.into_iter().chain([cause.call]));
                 let calls = earlier.chain(source).chain([after]);

@@ -37,6 +37,10 @@ fn version(operation: &Operation<'_>) -> Option<i64> {
     operation.completion.filter(|_| happened(operation)).and_then(|completion| completion.version)
 }
 
+fn is_deletion(operation: &Operation<'_>) -> bool {
+    operation.f() == "write" && operation.invoke.value.is_null()
+}
+
 fn returned_before(one: &Operation<'_>, other: &Operation<'_>) -> bool {
     happened(one) && one.ret.is_some_and(|ret| ret < other.call)
 }
@@ -80,6 +84,8 @@ struct Sequence {
     holds: BTreeMap<Option<String>, usize>,
     /// The writes, in order.
     order: Vec<usize>,
+    /// The deletions that have found their key absent.
+    idle: Vec<usize>,
     learnt: BTreeMap<usize, i64>,
 }
 
@@ -112,7 +118,8 @@ impl<'h> Brute<'h> {
 
     fn has_order(&self, before: fn(&Operation<'_>, &Operation<'_>) -> bool) -> bool {
         let done = vec![false; self.operations.len()];
-        let sequence = Sequence { done, holds: BTreeMap::new(), order: Vec::new(), learnt: BTreeMap::new() };
+        let sequence =
+            Sequence { done, holds: BTreeMap::new(), order: Vec::new(), idle: Vec::new(), learnt: BTreeMap::new() };
         self.extend(before, &sequence)
     }
 
@@ -157,12 +164,17 @@ impl<'h> Brute<'h> {
         if written(operation).is_some() {
             next.holds.insert(key, at);
             next.order.push(at);
+            next.idle.extend((is_deletion(operation) && value.is_null()).then_some(at));
             next.learnt.extend(version(operation).map(|version| (at, version)));
         }
 
-        // The known versions must grow along the order of the writes.
-        let known: Vec<i64> = next.order.iter().filter_map(|write| next.learnt.get(write)).copied().collect();
-        known.is_sorted_by(|one, other| one < other).then_some(next)
+        // The known versions must grow along the order of the writes. The deletion of an absent key may repeat one.
+        let known = next.order.iter().filter(|write| next.learnt.contains_key(write));
+        let is_growing = known.is_sorted_by(|one, other| match next.idle.contains(other) {
+            true => next.learnt[one] <= next.learnt[other],
+            false => next.learnt[one] < next.learnt[other],
+        });
+        is_growing.then_some(next)
     }
 
     /// Tries each version that each read may have. A read that may have seen a write without a version is left out, and
@@ -204,7 +216,8 @@ impl<'h> Brute<'h> {
         };
 
         self.pairs(level).all(|(one, other)| match (age(first, one), age(then, other)) {
-            (Some(one), Some(other)) => one < other || (one == other && then == Side::Saw),
+            (Some(earlier), Some(later)) if then == Side::Saw || is_deletion(other) => earlier <= later,
+            (Some(earlier), Some(later)) => earlier < later,
             _ => true,
         })
     }

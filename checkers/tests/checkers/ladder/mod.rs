@@ -34,7 +34,7 @@ fn place(verdict: &Verdict) -> usize {
 }
 
 fn judge(seed: u64, tally: &mut Tally) {
-    let random::Case { history, complete } = random::case(&mut ChaCha8Rng::seed_from_u64(seed));
+    let random::Case { history, complete, .. } = random::case(&mut ChaCha8Rng::seed_from_u64(seed));
     let rerun = || {
         let history = text(&history);
         let command = "cargo test -p grudge-checkers --test checkers ladder::";

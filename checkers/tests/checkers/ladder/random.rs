@@ -11,6 +11,8 @@ pub struct Case {
     pub history: History,
     /// True if every level can be decided: each value was written once, and all answers have a version or none does.
     pub complete: bool,
+    /// The indexes of the answers to deletions that have changed nothing, and so repeat the newest version.
+    idle_deletions: Vec<u64>,
 }
 
 struct Open {
@@ -28,25 +30,17 @@ struct Write {
     value: Value,
 }
 
-/// Generates a case in which no version belongs to writes of two keys: those would be one transaction.
+/// Generates a case in which no version belongs to changes of two keys: those would be one transaction.
 pub fn case(rng: &mut ChaCha8Rng) -> Case {
     loop {
         let case = any_case(rng);
-        let versions = case.history.events.iter().filter_map(|event| Some((event.version?, event.key.clone()?)));
+        let changes = case.history.events.iter().filter(|event| !case.idle_deletions.contains(&event.index));
+        let versions = changes.filter_map(|event| Some((event.version?, event.key.clone()?)));
         let mut of: BTreeMap<i64, String> = BTreeMap::new();
-        if versions.into_iter().all(|(version, key)| *of.entry(version).or_insert_with(|| key.clone()) == key)
-            && !has_doubtful_deletion(&case.history)
-        {
+        if versions.into_iter().all(|(version, key)| *of.entry(version).or_insert_with(|| key.clone()) == key) {
             return case;
         }
     }
-}
-
-/// Returns true if a deletion shares its version, as that of an absent key does. The reference does not know those.
-fn has_doubtful_deletion(history: &History) -> bool {
-    let versioned = || history.events.iter().filter(|event| event.version.is_some());
-    let mut deletions = versioned().filter(|event| event.f == "write" && event.value.is_null());
-    deletions.any(|deletion| versioned().filter(|event| event.version == deletion.version).count() > 1)
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {
@@ -66,6 +60,7 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
     let mut next_process = 3;
     let mut next_value = 0;
     let quiet = rng.random_range(0..4);
+    let mut idle_deletions = Vec::new();
 
     while left > 0 || !open.is_empty() {
         match rng.random_range(0..3) {
@@ -112,7 +107,9 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                     }
                 }
 
-                if kind == Kind::Ok && f == "write" && rng.random_ratio(lies, 24) {
+                if kind == Kind::Ok && f == "write" && version.is_some_and(|version| is_idle(&log, key, version)) {
+                    idle_deletions.push(events.len() as u64);
+                } else if kind == Kind::Ok && f == "write" && rng.random_ratio(lies, 24) {
                     version = version.map(|version| (version + rng.random_range(-2..=2)).max(1));
                 }
 
@@ -136,7 +133,12 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
     let answers = || events.iter().filter(|event| event.kind == Kind::Ok);
     let whole = answers().all(|event| event.version.is_some() != (event.f == "read" && event.value.is_null()));
     let complete = unique && (whole || answers().all(|event| event.version.is_none()));
-    Case { history: History { events }, complete }
+    Case { history: History { events }, complete, idle_deletions }
+}
+
+/// Returns true if the version with which a write of a key was answered is not one of this key.
+fn is_idle(log: &[Write], key: &str, version: i64) -> bool {
+    version == 0 || log[version as usize - 1].key != key
 }
 
 /// Returns the value and version at a node that is up to `lag` writes behind.
@@ -164,6 +166,8 @@ fn apply(
             let (value, version) = seen(rng, log, key, lag);
             return (Kind::Ok, value, version);
         }
+        // As in etcd, the deletion of an absent key may change nothing.
+        "write" if argument.is_null() && seen(rng, log, key, 0).0.is_null() && rng.random_ratio(2, 3) => {}
         "write" => log.push(Write { key, value: argument.clone() }),
         _ if seen(rng, log, key, lag.min(1)).0 == argument[0] => log.push(Write { key, value: argument[1].clone() }),
         _ => return (Kind::Fail, argument.clone(), None),

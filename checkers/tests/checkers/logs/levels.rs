@@ -1,48 +1,76 @@
 //! The consistency levels of logs that lack their initial values, or the order of their writes.
 
+use grudge_checkers::gate::Assumptions;
+
 use super::{assert_says, of_rows, said};
 use crate::common::logs::{judge, request};
 
 /// Judges operations that follow one another. Each has a client, a name, a key, a value and a version.
-fn judged(rows: &[&str], model: &str, has_unknown_initial: bool) -> String {
+fn judged(rows: &[&str], model: &str, assumptions: Assumptions) -> String {
     let timed = (1..).zip(rows).map(|(turn, row)| format!("{turn}0,{turn}5,ok,{row}\n"));
     let file = format!("start,end,type,process,f,key,value,version\n{}", String::from_iter(timed));
 
     let mut request = request(Some(model), 0);
-    request.request.assumptions.has_unknown_initial = has_unknown_initial;
+    request.request.assumptions = assumptions;
     said(&judge(&[&file], &request))
+}
+
+fn nothing_assumed() -> Assumptions {
+    Assumptions::default()
+}
+
+fn unknown_initial() -> Assumptions {
+    let mut assumptions = nothing_assumed();
+    assumptions.has_unknown_initial = true;
+    assumptions
+}
+
+fn one_counter() -> Assumptions {
+    let mut assumptions = nothing_assumed();
+    assumptions.has_one_version_counter = true;
+    assumptions
+}
+
+fn one_counter_and_initial(value: i64) -> Assumptions {
+    let mut assumptions = one_counter();
+    assumptions.initial = Some(value.into());
+    assumptions
 }
 
 #[test]
 fn the_ladder_calls_no_level_broken_that_an_initial_value_explains() {
     let stale = ["a,read,y,9,", "a,write,y,5,", "b,read,y,9,"];
     let written_again = ["c,read,x,1,", "c,write,x,2,", "c,write,x,1,"];
-    assert_says(&judged(&[stale, written_again].concat(), "ladder", true), "invalid", "\nsequential: holds\n");
+    assert_says(
+        &judged(&[stale, written_again].concat(), "ladder", unknown_initial()),
+        "invalid",
+        "\nsequential: holds\n",
+    );
 }
 
 #[test]
 fn the_ladder_finds_a_stale_read_of_an_initial_value_that_is_written_again() {
     let rows = ["a,read,x,1,", "a,write,x,2,", "b,read,x,1,", "a,write,x,1,"];
-    assert_says(&judged(&rows, "ladder", true), "invalid", "linearizable: broken");
+    assert_says(&judged(&rows, "ladder", unknown_initial()), "invalid", "linearizable: broken");
 }
 
 #[test]
 fn an_unknown_initial_value_may_have_a_version() {
     let rows = ["a,read,x,1,5", "a,write,x,2,6", "a,write,x,1,7", "b,read,x,1,7"];
-    assert_says(&judged(&rows, "sequential", true), "valid", "");
+    assert_says(&judged(&rows, "sequential", unknown_initial()), "valid", "");
 }
 
 #[test]
 fn the_version_of_an_unknown_initial_value_is_the_oldest() {
     let rows = ["a,read,x,9,5", "a,write,x,2,6", "a,read,x,9,5"];
-    assert_says(&judged(&rows, "sequential", true), "invalid", "");
+    assert_says(&judged(&rows, "sequential", unknown_initial()), "invalid", "");
 }
 
 #[test]
 fn a_guarantee_is_not_blamed_alone_for_what_another_may_have_caused() {
     let rows = ["a,write,x,1,", "a,write,x,2,", "a,read,x,1,"];
-    assert_says(&judged(&rows, "monotonic-writes", false), "unknown", "this or another session guarantee");
-    assert_says(&judged(&rows, "ladder", false), "invalid", "monotonic writes: broken");
+    assert_says(&judged(&rows, "monotonic-writes", nothing_assumed()), "unknown", "this or another session guarantee");
+    assert_says(&judged(&rows, "ladder", nothing_assumed()), "invalid", "monotonic writes: broken");
 }
 
 #[test]
@@ -53,7 +81,7 @@ fn a_cas_does_not_supply_the_value_that_it_expects() {
 
 #[test]
 fn a_session_may_find_nothing_after_a_deletion() {
-    let after = |between| judged(&["a,write,x,1,13", between, "a,read,x,,"], "session", false);
+    let after = |between| judged(&["a,write,x,1,13", between, "a,read,x,,"], "session", nothing_assumed());
     assert_says(&after("b,delete,x,,14"), "valid", "");
     assert_says(&after("b,write,x,,14"), "valid", "");
     assert_says(&after("b,delete,y,,14"), "invalid", "read your writes");
@@ -61,12 +89,16 @@ fn a_session_may_find_nothing_after_a_deletion() {
 
 #[test]
 fn the_version_of_an_initial_value_is_not_compared_with_those_of_other_keys() {
-    assert_says(&judged(&["c,write,y,3,1", "a,read,x,7,50", "a,read,y,3,1"], "linearizable", true), "valid", "");
+    assert_says(
+        &judged(&["c,write,y,3,1", "a,read,x,7,50", "a,read,y,3,1"], "linearizable", unknown_initial()),
+        "valid",
+        "",
+    );
 }
 
 #[test]
 fn the_initial_value_may_be_read_with_and_without_its_version() {
-    assert_says(&judged(&["a,read,x,2,3", "a,read,x,2,"], "monotonic-reads", true), "valid", "");
+    assert_says(&judged(&["a,read,x,2,3", "a,read,x,2,"], "monotonic-reads", unknown_initial()), "valid", "");
 }
 
 #[test]
@@ -85,106 +117,120 @@ fn a_deleted_key_may_have_the_version_0() {
 #[test]
 fn a_later_deletion_does_not_excuse_a_session_that_finds_nothing() {
     let rows = ["a,write,x,1,13", "a,read,x,,", "b,delete,x,,14"];
-    assert_says(&judged(&rows, "session", false), "invalid", "read your writes");
-}
-
-/// Judges the operations of one key, whose versions keep growing after a deletion.
-fn with_one_counter(rows: &[&str], model: &str, initial: Option<i64>) -> String {
-    let timed = (1..).zip(rows).map(|(turn, row)| format!("{turn}0,{turn}5,ok,{row}\n"));
-    let file = format!("start,end,type,process,f,value,version\n{}", String::from_iter(timed));
-
-    let mut request = request(Some(model), 0);
-    request.request.assumptions.has_one_version_counter = true;
-    request.request.assumptions.initial = initial.map(Into::into);
-    said(&judge(&[&file], &request))
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
 }
 
 #[test]
 fn a_deleted_key_may_have_the_version_0_whatever_it_held_at_first() {
-    assert_says(&with_one_counter(&["a,delete,,11", "a,read,,0"], "ladder", Some(100)), "valid", "");
+    assert_says(&judged(&["a,delete,x,,11", "a,read,x,,0"], "ladder", one_counter_and_initial(100)), "valid", "");
 }
 
 #[test]
 fn the_version_tells_the_initial_value_from_a_later_write_of_it() {
-    let reading = |read| with_one_counter(&["a,write,1,11", "a,write,0,12", read], "read-your-writes", Some(0));
-    assert_says(&reading("a,read,0,12"), "valid", "");
-    assert_says(&reading("a,read,0,5"), "invalid", "and then read 0 with version 5");
+    let reading =
+        |read| judged(&["a,write,x,1,11", "a,write,x,0,12", read], "read-your-writes", one_counter_and_initial(0));
+    assert_says(&reading("a,read,x,0,12"), "valid", "");
+    assert_says(&reading("a,read,x,0,5"), "invalid", "and then read 0 with version 5");
 }
 
 #[test]
 fn the_version_of_the_initial_value_is_below_those_of_the_writes() {
-    let rows = ["a,read,100,20", "a,write,1,11"];
-    assert_says(&with_one_counter(&rows, "writes-follow-reads", Some(100)), "invalid", "version 20");
+    let rows = ["a,read,x,100,20", "a,write,x,1,11"];
+    assert_says(&judged(&rows, "writes-follow-reads", one_counter_and_initial(100)), "invalid", "version 20");
 }
 
 #[test]
 fn an_older_deletion_does_not_excuse_a_read_of_nothing() {
-    let rows = ["a,delete,,12", "a,write,2,13", "a,read,,"];
-    assert_says(&with_one_counter(&rows, "read-your-writes", None), "invalid", "and then read nothing");
+    let rows = ["a,delete,x,,12", "a,write,x,2,13", "a,read,x,,"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "invalid", "and then read nothing");
 }
 
 #[test]
 fn a_value_may_not_come_back_after_its_deletion_was_seen() {
-    let seen = ["a,write,1,11", "a,delete,,12", "b,read,1,11", "b,read,,0"];
-    assert_says(&with_one_counter(&seen, "monotonic-reads", None), "valid", "");
+    let seen = ["a,write,x,1,11", "a,delete,x,,12", "b,read,x,1,11", "b,read,x,,0"];
+    assert_says(&judged(&seen, "monotonic-reads", one_counter()), "valid", "");
 
-    let back = [&seen[..], &["b,read,1,11"]].concat();
-    assert_says(&with_one_counter(&back, "monotonic-reads", None), "invalid", "read nothing");
+    let back = [&seen[..], &["b,read,x,1,11"]].concat();
+    assert_says(&judged(&back, "monotonic-reads", one_counter()), "invalid", "read nothing");
 }
 
 #[test]
 fn a_read_without_a_version_has_that_of_its_write() {
-    let rows = ["a,write,1,11", "a,write,2,12", "a,read,1,"];
-    assert_says(&with_one_counter(&rows, "read-your-writes", None), "invalid", "and then read 1");
+    let rows = ["a,write,x,1,11", "a,write,x,2,12", "a,read,x,1,"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "invalid", "and then read 1");
 }
 
 #[test]
 fn an_inferred_version_may_have_begun_again_after_a_deletion() {
     let rows = ["a,write,x,1,5", "b,read,x,1,", "a,delete,x,,6", "a,write,x,2,1", "b,read,x,2,"];
-    assert_says(&judged(&rows, "monotonic-reads", false), "unknown", "may begin again");
+    assert_says(&judged(&rows, "monotonic-reads", nothing_assumed()), "unknown", "may begin again");
 }
 
 #[test]
 fn a_read_that_only_a_later_write_explains_proves_nothing() {
-    let rows = ["a,write,1,13", "a,read,,", "b,delete,,14"];
-    assert_says(&with_one_counter(&rows, "read-your-writes", None), "unknown", "began after the read had ended");
-    assert_says(&with_one_counter(&rows, "linearizable", None), "invalid", "");
+    let rows = ["a,write,x,1,13", "a,read,x,,", "b,delete,x,,14"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "unknown", "began after the read had ended");
+    assert_says(&judged(&rows, "linearizable", one_counter()), "invalid", "");
 }
 
 #[test]
 fn a_session_may_not_read_what_it_has_deleted() {
     let rows = ["a,write,x,1,11", "a,delete,x,,12", "a,read,x,1,11"];
-    assert_says(&judged(&rows, "session", false), "invalid", "deleted the key");
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "deleted the key");
 }
 
 #[test]
 fn the_deletion_of_an_absent_key_needs_no_new_version() {
     let rows = ["a,write,x,1,11", "a,delete,y,,11", "a,read,x,1,11"];
-    assert_says(&judged(&rows, "session", false), "valid", "");
+    assert_says(&judged(&rows, "session", nothing_assumed()), "valid", "");
 }
 
 #[test]
 fn a_second_deletion_may_repeat_the_version_of_the_first() {
-    let rows = ["a,write,1,11", "a,delete,,12", "a,delete,,12", "a,write,2,13"];
-    assert_says(&with_one_counter(&rows, "monotonic-writes", None), "valid", "");
+    let rows = ["a,write,x,1,11", "a,delete,x,,12", "a,delete,x,,12", "a,write,x,2,13"];
+    assert_says(&judged(&rows, "monotonic-writes", one_counter()), "valid", "");
+}
+
+#[test]
+fn a_deletion_that_repeats_a_version_is_still_newer_than_the_deleted_value() {
+    let rows = ["b,write,x,1,11", "b,delete,x,,12", "a,delete,x,,12", "a,read,x,1,11"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "invalid", "and then read 1");
+}
+
+#[test]
+fn the_version_of_a_deletion_counts_even_if_another_key_has_the_same() {
+    let rows = ["b,write,x,7,2", "a,write,y,1,1", "a,delete,y,,2", "a,read,y,1,1"];
+    assert_says(&judged(&rows, "read-your-writes", nothing_assumed()), "unknown", "may begin again");
+}
+
+#[test]
+fn a_deletion_may_not_have_an_older_version_than_the_write_before_it() {
+    let rows = ["b,write,z,1,11", "a,write,x,1,12", "a,delete,y,,11"];
+    assert_says(&judged(&rows, "monotonic-writes", one_counter()), "invalid", "with version 11");
+}
+
+#[test]
+fn the_deletion_of_an_absent_key_does_not_make_an_earlier_read_stale() {
+    let rows = ["a,write,y,1,11", "a,read,x,,0", "a,delete,x,,11"];
+    assert_says(&judged(&rows, "linearizable", one_counter()), "unknown", "no certain place");
 }
 
 #[test]
 fn a_session_without_values_is_judged_by_its_versions() {
     let rows = ["a,write,x,,11", "a,write,x,,12", "a,read,x,,11"];
-    assert_says(&judged(&rows, "session", false), "invalid", "read your writes");
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
 }
 
 #[test]
 fn no_line_of_the_ladder_compares_the_versions_of_two_keys() {
     let rows = ["a,write,y,2,2", "b,read,y,,", "a,write,x,1,1"];
-    assert_says(&judged(&rows, "ladder", false), "invalid", "monotonic writes: unknown");
+    assert_says(&judged(&rows, "ladder", nothing_assumed()), "invalid", "monotonic writes: unknown");
 }
 
 #[test]
 fn the_ladder_does_not_say_that_a_level_holds_which_the_versions_put_in_doubt() {
     let rows = ["b,write,x,1,11", "a,delete,x,,12", "a,read,x,1,11"];
-    assert_says(&judged(&rows, "ladder", false), "invalid", "read your writes: unknown");
+    assert_says(&judged(&rows, "ladder", nothing_assumed()), "invalid", "read your writes: unknown");
 }
 
 #[test]
