@@ -24,7 +24,8 @@ pub(crate) fn judge_each_level<Answer>(
         of_level.criterion = Some(Criterion::Checker(Checker::Level(level)));
         of_level.limits.time = request.limits.time.saturating_sub(began.elapsed());
 
-        // The search for a sequential order has to leave time for the levels below it.
+        // Each level has to leave time for those below it. Not only `sequential` searches: any level does if its own
+        // rule leaves it undecided, since a stronger one may imply it.
         if level != Level::Linearizable {
             of_level.limits.time /= 2;
         }

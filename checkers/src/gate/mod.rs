@@ -228,20 +228,21 @@ pub fn judge(tape: &dyn Tape, request: &Request) -> Result<Judged, Refusal> {
 
     let pass = match criterion {
         Some(criterion) => {
-            criterion.checking(|| Pass::whole(criterion.clone(), tape, &criterion.used(assumptions), limits))
+            // What versions prove depends on the level, unless the user has said where they come from.
+            let depends_on_level = criterion.checker() == Some(Checker::Ladder) && !assumptions.has_one_version_counter;
+            let mut fits = |event: &Event| !depends_on_level || event.version.is_none();
+
+            let used = criterion.used(assumptions);
+            match criterion.checking(|| Pass::if_fitting(criterion.clone(), tape, &used, limits, &mut fits)) {
+                Some(pass) => pass,
+                None => return judge_each_level(request, |of_level| judge(tape, &of_level), |judged| judged),
+            }
         }
         None => Pass::guessed(tape, assumptions, limits)?,
     };
 
     if pass.lacks_values() && !pass.census.unused_fields().is_empty() {
         return Err(Refusal::NoValues(pass.census.unused_fields()));
-    }
-
-    // Of the counterexamples to the levels, the pass has questioned only the first.
-    let has_open_versions = || !assumptions.has_one_version_counter && versions::are_on(tape);
-    let is_invalid = matches!(pass.judgement.verdict, Verdict::Invalid { .. });
-    if pass.criterion.checker() == Some(Checker::Ladder) && is_invalid && has_open_versions() {
-        return judge_each_level(request, |of_level| judge(tape, &of_level), |judged| judged);
     }
 
     let has_keyed_versions = pass.census.has_keyed_versions();
@@ -271,9 +272,19 @@ pub(crate) struct Pass {
 impl Pass {
     /// Runs a checker on a whole history.
     pub(crate) fn whole(criterion: Criterion, tape: &dyn Tape, assumptions: &Assumptions, limits: &Limits) -> Pass {
+        Pass::if_fitting(criterion, tape, assumptions, limits, &mut |_| true).expect("nothing ends this pass early")
+    }
+
+    /// Runs a checker, unless a shortcut gives its result or an event does not fit it.
+    fn if_fitting(
+        criterion: Criterion,
+        tape: &dyn Tape,
+        assumptions: &Assumptions,
+        limits: &Limits,
+        fits: &mut dyn FnMut(&Event) -> bool,
+    ) -> Option<Pass> {
         let by_shortcut = shortcut::by_linearizability(&criterion, tape, assumptions, limits);
-        let pass = by_shortcut.or_else(|| Pass::run(criterion, tape, assumptions, limits, &mut |_| true));
-        pass.expect("nothing ends this pass early")
+        by_shortcut.or_else(|| Pass::run(criterion, tape, assumptions, limits, fits))
     }
 
     /// Runs the checker that fits the first events, and begins again where a later event does not fit: `read` and

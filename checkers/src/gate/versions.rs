@@ -3,7 +3,6 @@
 //! Most stores count the versions of each key by itself, and many begin again after a deletion. A violation that rests on
 //! more than that is only one reading of the history, so it does not stand.
 
-use std::ops::ControlFlow;
 use std::time::Instant;
 
 use grudge_checkers_core::diagnosis::Diagnosis;
@@ -140,18 +139,6 @@ fn events_of(operations: &[Operation<'_>], history: &History) -> History {
     let mut positions = Vec::from_iter(operations.iter().flat_map(|it| [Some(it.call), it.ret]).flatten());
     positions.sort_unstable();
     positions.into_iter().map(|position| history.events[position].clone()).collect()
-}
-
-/// Returns true if any event has a version. The census of a pass does not tell, since that may have gone by the values.
-pub(super) fn are_on(tape: &dyn Tape) -> bool {
-    let mut has_version = false;
-
-    // The check has met any damage, too, and reports it.
-    let _ = tape.play_while(&mut |event| {
-        has_version = event.version.is_some();
-        if has_version { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    has_version
 }
 
 /// A history without its versions.
