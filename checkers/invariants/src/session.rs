@@ -24,7 +24,7 @@ use std::hash::Hash;
 use grudge_checkers_core::diagnosis::{Diagnosis, ViolationName};
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{Action, History, Operation, Outcome, Process};
+use grudge_checkers_history::{Action, Event, History, Operation, Outcome, Process};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
@@ -43,20 +43,14 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     let mut pending: BTreeMap<Process, Vec<(Operation<'_>, SessionStep)>> = BTreeMap::new();
     let mut has_versions = false;
 
-    let mut first_deletions = FxHashMap::default();
-    let may_have_happened = history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail);
-    for deletion in may_have_happened.filter(|operation| deletes(operation.f(), &operation.invoke.value)) {
-        first_deletions.entry(deletion.key()).or_insert(deletion.call);
+    let mut deletions = Deletions::default();
+    for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
+        deletions.called(operation.invoke, operation.call, || operation.key());
+        deletions.ended(&operation.key(), operation);
     }
 
-    // A read of `null` with the version of such a write has seen that write. In a history without values, all are so.
-    let is_empty_write = |operation: &&Operation<'_>| operation.f() == "write" && operation.invoke.value.is_null();
-    let empty_writes = FxHashSet::from_iter(history.operations().iter().filter(is_empty_write).filter_map(state_of));
-
     for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
-        let may_be_deleted = first_deletions.get(&operation.key()).is_some_and(|call| Some(*call) < operation.ret);
-        let has_seen_write = state_of(operation).is_some_and(|state| empty_writes.contains(&state));
-        let Some(step) = SessionStep::of(operation, may_be_deleted && !has_seen_write) else { continue };
+        let Some(step) = SessionStep::of(operation, &operation.key(), &deletions) else { continue };
         has_versions |= step.has_version();
 
         // An operation joins the past of its session only when it has returned.
@@ -78,11 +72,6 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     Diagnosis::valid()
 }
 
-/// Returns the key and the version that an operation has read or written.
-fn state_of<'h>(operation: &Operation<'h>) -> Option<(Option<&'h str>, i64)> {
-    Some((operation.key(), operation.completion?.version?))
-}
-
 /// Returns true if an operation with this name and argument empties its key.
 #[doc(hidden)]
 #[must_use]
@@ -92,6 +81,53 @@ pub fn deletes(f: &str, argument: &Value) -> bool {
         Some(Action::Overwrite) => argument.is_null(),
         Some(Action::Swap) => argument[1].is_null(),
         _ => false,
+    }
+}
+
+/// What may have emptied each key. Keys are remembered as `K`.
+#[doc(hidden)]
+pub struct Deletions<K>(FxHashMap<K, KeyDeletions>);
+
+struct KeyDeletions {
+    /// The position of the first call that may have emptied the key.
+    first_call: usize,
+    /// The versions of its writes of `null`. In a history without values, those are all of its writes.
+    empty_writes: FxHashSet<i64>,
+}
+
+impl<K> Default for Deletions<K> {
+    fn default() -> Self {
+        Deletions(FxHashMap::default())
+    }
+}
+
+impl<K: Eq + Hash> Deletions<K> {
+    /// Takes a call at this position.
+    pub fn called(&mut self, call: &Event, at: usize, key: impl FnOnce() -> K) {
+        if deletes(&call.f, &call.value) {
+            self.0.entry(key()).or_insert_with(|| KeyDeletions { first_call: at, empty_writes: FxHashSet::default() });
+        }
+    }
+
+    /// Takes the end of a call.
+    pub fn ended(&mut self, key: &K, operation: &Operation<'_>) {
+        let is_empty_write = operation.f() == "write" && operation.invoke.value.is_null();
+        if is_empty_write && let Some(of_key) = self.0.get_mut(key) {
+            of_key.empty_writes.extend(operation.completion.and_then(|completion| completion.version));
+        }
+    }
+
+    /// Returns the number of keys and versions that it remembers.
+    pub fn remembers(&self) -> usize {
+        self.0.values().map(|of_key| 1 + of_key.empty_writes.len()).sum()
+    }
+
+    /// Returns true if the version of a read of nothing does not show what it has seen. Stores give a deleted key any
+    /// version, such as 0. But a read with the version of a write of `null` has seen that write.
+    fn hide_version(&self, key: &K, read: &Operation<'_>, version: Option<i64>) -> bool {
+        let Some(of_key) = self.0.get(key) else { return false };
+        let has_seen_write = version.is_some_and(|version| of_key.empty_writes.contains(&version));
+        Some(of_key.first_call) < read.ret && !has_seen_write
     }
 }
 
@@ -118,11 +154,10 @@ pub enum SessionStep {
 
 impl SessionStep {
     /// Returns the step of a successful operation; none if it is not judged.
-    pub fn of(operation: &Operation<'_>, may_be_deleted: bool) -> Option<SessionStep> {
+    pub fn of<K: Eq + Hash>(operation: &Operation<'_>, key: &K, deletions: &Deletions<K>) -> Option<SessionStep> {
         let completion = operation.completion?;
         match (operation.f(), completion.version) {
-            // Stores give an absent key any version, such as 0.
-            ("read", _) if may_be_deleted && completion.value.is_null() => None,
+            ("read", version) if completion.value.is_null() && deletions.hide_version(key, operation, version) => None,
             ("read", Some(version)) => Some(SessionStep::Read(version)),
             ("write", Some(version)) => Some(SessionStep::Write(version)),
             ("delete", Some(version)) => Some(SessionStep::Delete(version)),

@@ -3,8 +3,8 @@
 
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::{Event, Operation, Outcome, Process};
-use grudge_checkers_invariants::session::{self, Session, SessionStep};
-use rustc_hash::{FxHashMap, FxHashSet};
+use grudge_checkers_invariants::session::{self, Deletions, Session, SessionStep};
+use rustc_hash::FxHashMap;
 
 use super::{Monitor, ShownOperation};
 
@@ -14,15 +14,12 @@ pub(super) struct SessionMonitors {
     sessions: FxHashMap<Process, Session<Option<Box<str>>, ShownOperation>>,
     /// True if any operation had a version.
     has_versions: bool,
-    /// The keys whose deletion was called.
-    deleted: FxHashSet<Option<Box<str>>>,
+    deletions: Deletions<Option<Box<str>>>,
 }
 
 impl Monitor for SessionMonitors {
-    fn called(&mut self, call: &Event, _: usize) {
-        if session::deletes(&call.f, &call.value) {
-            self.deleted.insert(call.key.as_deref().map(Box::from));
-        }
+    fn called(&mut self, call: &Event, at: usize) {
+        self.deletions.called(call, at, || call.key.as_deref().map(Box::from));
     }
 
     fn ended(&mut self, operation: &Operation<'_>) -> Option<Witness> {
@@ -38,7 +35,9 @@ impl Monitor for SessionMonitors {
         }
 
         let key = operation.key().map(Box::from);
-        let step = SessionStep::of(operation, self.deleted.contains(&key))?;
+        self.deletions.ended(&key, operation);
+
+        let step = SessionStep::of(operation, &key, &self.deletions)?;
         self.has_versions |= step.has_version();
         let session = self.sessions.entry(operation.process()).or_default();
         let shown = ShownOperation::of(operation);
@@ -55,6 +54,6 @@ impl Monitor for SessionMonitors {
     }
 
     fn remembers(&self) -> usize {
-        self.sessions.values().map(Session::remembers).sum()
+        self.sessions.values().map(Session::remembers).sum::<usize>() + self.deletions.remembers()
     }
 }

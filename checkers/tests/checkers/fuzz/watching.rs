@@ -297,6 +297,15 @@ fn sessions_are_watched_as_they_are_judged() {
 }
 
 #[test]
+fn a_session_without_values_is_watched_by_its_versions() {
+    let history = crate::steps::history("1 write null null 11; 1 write null null 12; 1 read null null 11");
+
+    let mut watch = Watch::sessions();
+    history.events.iter().for_each(|event| drop(watch.push(event)));
+    assert_eq!(Box::new(watch).finish(&history).verdict.name(), "invalid");
+}
+
+#[test]
 fn reads_that_may_be_stale_are_not_watched() {
     let file = "process,type,f,value\n0,invoke,write,1\n0,ok,write,1\n1,invoke,read,\n1,ok,read,\n";
     let (history, _) = csv::read(file.as_bytes());
