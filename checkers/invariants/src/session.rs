@@ -42,12 +42,7 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
     let mut sessions: BTreeMap<Process, Session<Option<&str>, Operation<'_>>> = BTreeMap::new();
     let mut pending: BTreeMap<Process, Vec<(Operation<'_>, SessionStep)>> = BTreeMap::new();
     let mut has_versions = false;
-
-    let mut deletions = Deletions::default();
-    for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
-        deletions.called(operation.invoke, operation.call, || operation.key());
-        deletions.ended(&operation.key(), operation);
-    }
+    let deletions = deletions_of(history);
 
     for operation in history.operations().iter().filter(|operation| operation.outcome() == Outcome::Ok) {
         let Some(step) = SessionStep::of(operation, &operation.key(), &deletions) else { continue };
@@ -70,6 +65,22 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
         return Diagnosis::unknown(NO_VERSIONS);
     }
     Diagnosis::valid()
+}
+
+fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
+    let mut deletions = Deletions::default();
+
+    // In a history that has only versions, a write without a value is no deletion.
+    let has_only_version = |event: &Event| event.value.is_null() && event.f != "delete";
+    if history.events().iter().filter(|event| Action::of(&event.f).is_some()).all(has_only_version) {
+        return deletions;
+    }
+
+    for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
+        deletions.called(operation.invoke, operation.call, || operation.key());
+        deletions.ended(&operation.key(), operation);
+    }
+    deletions
 }
 
 /// Returns true if an operation with this name and argument empties its key.
@@ -133,7 +144,7 @@ impl<K: Eq + Hash> Deletions<K> {
 
 /// The reason for `unknown` if no operation has a version.
 #[doc(hidden)]
-pub const NO_VERSIONS: &str = "no operation that succeeded has a version, so the state that it saw is unknown";
+pub const NO_VERSIONS: &str = "no `read` or `write` that succeeded has a version, so the state that it saw is unknown";
 
 /// A version below all others, for a read that found nothing.
 const NOTHING: i64 = i64::MIN;
