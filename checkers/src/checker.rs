@@ -235,7 +235,6 @@ impl Checker {
     }
 
     fn method(self, assumptions: &Assumptions) -> Method {
-        let rules = assumptions.parameters().registers;
         let assumptions = assumptions.clone();
         match self {
             Checker::Linearizable(model) => Method::Model(model),
@@ -252,11 +251,11 @@ impl Checker {
                 without_limits(move |history| workload.diagnose_assuming(history, &assumptions))
             }
             Checker::Ladder => {
-                Method::Whole(Box::new(move |history, limits| ladder::diagnose(&rules, history, limits)))
+                Method::Whole(Box::new(move |history, limits| ladder::diagnose(&assumptions, history, limits)))
             }
-            Checker::Level(level) => {
-                Method::Whole(Box::new(move |history, limits| ladder::diagnose_level(&rules, history, level, limits)))
-            }
+            Checker::Level(level) => Method::Whole(Box::new(move |history, limits| {
+                ladder::diagnose_level(&assumptions, history, level, limits)
+            })),
             Checker::Transactions(promise) => Method::Transactions(promise),
             Checker::Recipe(recipe) => without_limits(move |history| recipe.diagnose(history)),
             Checker::Durability => without_limits(any_shape::diagnose),

@@ -86,13 +86,23 @@ impl<'a> Canonical<'a> {
         }
     }
 
+    /// The same, but a deletion always becomes a write, which is all that the model of a register knows.
+    pub(crate) fn rename_for_register(&self, event: &mut Event) {
+        self.rename(event);
+        if self.profile.has_registers() && event.f == "delete" {
+            "write".clone_into(&mut event.f);
+        }
+    }
+
     fn rewrite_access(&self, event: &mut Event) {
         match event.f.as_str() {
             "get" => "read".clone_into(&mut event.f),
             "put" => "write".clone_into(&mut event.f),
             "delete" => {
-                "write".clone_into(&mut event.f);
                 event.value = Value::Null;
+                if !self.profile.operations.contains(&"delete") {
+                    "write".clone_into(&mut event.f);
+                }
             }
             _ => {}
         }
@@ -102,7 +112,7 @@ impl<'a> Canonical<'a> {
             ("cas", Value::Array(pair)) => pair.as_mut_slice(),
             ("read", value) if event.kind == Kind::Ok => slice::from_mut(value),
             // The completion of a write need not repeat its value.
-            ("write", value) if event.kind == Kind::Invoke || !value.is_null() => slice::from_mut(value),
+            ("write" | "delete", value) if event.kind == Kind::Invoke || !value.is_null() => slice::from_mut(value),
             _ => &mut [],
         };
         for value in values.iter_mut().filter(|value| *value == first) {

@@ -112,7 +112,7 @@ fn of_model(model: Named) -> Profile {
 }
 
 fn of_level(order: OrderUse) -> Profile {
-    let registers = of_registers(&["read", "write", "cas"]);
+    let registers = of_registers(&["read", "write", "cas", "delete"]);
     let levels = registers.passing_over(crate::ladder::PASSED_OVER).assuming(LEVEL_ASSUMPTIONS);
     let profile = levels.using(order).showing_all();
     Profile { allows_overlaps: profile.uses_clients(), ..profile }

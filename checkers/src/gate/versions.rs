@@ -120,9 +120,12 @@ impl VersionedKeys {
 
 /// Returns the reason why the versions of one key may not order its writes.
 fn flaw(operations: &[Operation<'_>]) -> Option<&'static str> {
-    let deletes = |operation: &Operation<'_>| session::deletes(operation.f(), argument(operation));
-    if operations.iter().any(|operation| operation.outcome() != Outcome::Fail && deletes(operation)) {
-        return Some("the versions of a key may begin again after its deletion");
+    let deletes = |operation: &&Operation<'_>| session::deletes(operation.f(), argument(operation));
+    let mut may_have_happened = operations.iter().filter(|operation| operation.outcome() != Outcome::Fail);
+    match may_have_happened.find(deletes).map(Operation::f) {
+        Some("delete") => return Some("the versions of a key may begin again after its deletion"),
+        Some(_) => return Some("a write without a value may be a deletion, after which the versions may begin again"),
+        None => {}
     }
 
     let version =

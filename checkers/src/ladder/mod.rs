@@ -5,6 +5,7 @@
 //! | `read` | | what was read | that of the write which put it there; none if nothing was there |
 //! | `write` | what is written | | its own |
 //! | `cas` | `[old, new]` | | its own |
+//! | `delete` | | | its own, or the newest of all if the key was absent |
 //!
 //! Registers start empty unless [`RegisterRules`] say otherwise; each key is one register. Operations that failed did
 //! not happen; those of unknown outcome may have happened, at any time after their call. An operation of another
@@ -32,8 +33,8 @@
 //!
 //! If any successful operation has a version, versions are part of the results: all levels but the last require an
 //! order in which the writes of all keys are in the order of their versions, as in [`session`](grudge_checkers_invariants::session). That is
-//! decided in O(n log n) ([`mod@version_order`]). A write that succeeded without a version then proves nothing by its
-//! place in that order. A read without one has that of a write of its value ([`mod@versions`]).
+//! decided in O(n log n) ([`mod@version_order`]). A write that succeeded without a version has no place in that order,
+//! so a level that compares it can be broken but cannot hold. A read without one has that of a write of its value ([`mod@versions`]).
 //!
 //! Without versions any order of the writes is possible. Each guarantee is checked together with the stronger ones that
 //! hold: so all guarantees that hold do so with *one* order of the writes, and of two that contradict each other the
@@ -58,14 +59,15 @@ mod versions;
 use std::fmt;
 use std::time::Instant;
 
+use grudge_checkers_core::assumptions::Assumptions;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::{Verdict, Witness};
-use grudge_checkers_history::History;
 use grudge_checkers_history::paired::PairedHistory;
+use grudge_checkers_history::{Event, History, Operation};
 use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 use guarantees::GuaranteeVerdicts;
-use record::RegisterRecord;
+use record::{RegisterRecord, left_by_deletion};
 use version_order::{OrderMode, VersionResult};
 
 /// The operations that change no register and read none.
@@ -166,9 +168,10 @@ impl Ladder {
     /// has a bound that does not depend on the machine.
     #[must_use]
     pub fn of_with(rules: &RegisterRules, history: &History, limits: &Limits) -> Ladder {
-        match PairedHistory::new(history) {
-            Ok(history) => Ladder::of_paired(rules, &history, limits),
-            Err(error) => Ladder::uniform(&Verdict::Unknown { reason: error.to_string() }),
+        let paired = PairedHistory::new(history).map_err(|error| error.to_string());
+        match paired.and_then(|paired| RegisterRecord::read(&paired, rules)) {
+            Ok(record) => Ladder::of_record(rules, history, &record, limits),
+            Err(reason) => Ladder::uniform(&Verdict::Unknown { reason }),
         }
     }
 
@@ -178,22 +181,17 @@ impl Ladder {
         Ladder { rungs: Level::ALL.into_iter().map(rung).collect() }
     }
 
-    fn of_paired(rules: &RegisterRules, history: &PairedHistory<'_>, limits: &Limits) -> Ladder {
-        let record = match RegisterRecord::read(history, rules) {
-            Ok(record) => record,
-            Err(reason) => return Ladder::uniform(&Verdict::Unknown { reason }),
-        };
-
+    fn of_record(rules: &RegisterRules, history: &History, record: &RegisterRecord<'_>, limits: &Limits) -> Ladder {
         let since = Instant::now();
-        let linearizable = linearizable(history.history(), &record, rules, limits);
+        let linearizable = linearizable(history, record, rules, limits);
         if linearizable == Verdict::Valid {
             // Every level below follows.
             return Ladder::uniform(&Verdict::Valid);
         }
 
         // The guarantees are cheap, and a broken one spares the search for a sequential order.
-        let guarantees = GuaranteeVerdicts::of(&record);
-        let sequential = sequential(&record, &guarantees, &remaining(limits, since));
+        let guarantees = GuaranteeVerdicts::of(record);
+        let sequential = sequential(record, &guarantees, &remaining(limits, since));
         let follows = sequential == Verdict::Valid;
         let mut rungs = vec![(Level::Linearizable, linearizable), (Level::Sequential, sequential)];
 
@@ -203,7 +201,7 @@ impl Ladder {
             rungs.push((level, if implied { Verdict::Valid } else { verdict }));
         }
 
-        rungs.push((Level::Convergent, convergence::judge(&record)));
+        rungs.push((Level::Convergent, convergence::judge(record)));
         Ladder { rungs: rungs.into_iter().map(|(level, verdict)| Rung { level, verdict }).collect() }
     }
 
@@ -294,32 +292,48 @@ pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits
 }
 
 /// Checks all levels.
-pub(crate) fn diagnose(rules: &RegisterRules, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-    Ladder::of_paired(rules, history, limits).diagnosis()
+pub(crate) fn diagnose(assumptions: &Assumptions, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
+    let rules = &assumptions.parameters().registers;
+    let record = match RegisterRecord::read(history, rules) {
+        Ok(record) => record.with_first_values(&assumptions.first_values),
+        Err(reason) => return Ladder::uniform(&Verdict::Unknown { reason }).diagnosis(),
+    };
+
+    let mut ladder = Ladder::of_record(rules, history.history(), &record, limits);
+    if let Some(reason) = doubt_about_values(&record) {
+        for rung in ladder.rungs.iter_mut().filter(|rung| rung.verdict == Verdict::Valid) {
+            rung.verdict = Verdict::Unknown { reason: reason.clone() };
+        }
+    }
+    ladder.diagnosis()
+}
+
+/// The weaker levels only compare what was read, and so do not notice a value that nobody wrote. Returns the reason why
+/// none of them is known to hold if there is one.
+fn doubt_about_values(record: &RegisterRecord<'_>) -> Option<String> {
+    let read = record.describe(record.unwritten_read()?);
+    Some(format!(
+        "{read}, which nobody wrote; its write is missing, or came before the history, which `--unknown-initial` allows \
+         for one value of each key"
+    ))
 }
 
 /// Checks one level. Apart from a [`CONFLICT`], its anomalies have no names, since the name of the check already says
 /// what is broken.
 pub(crate) fn diagnose_level(
-    rules: &RegisterRules,
+    assumptions: &Assumptions,
     history: &PairedHistory<'_>,
     level: Level,
     limits: &Limits,
 ) -> Diagnosis {
+    let rules = &assumptions.parameters().registers;
     let record = match RegisterRecord::read(history, rules) {
-        Ok(record) => record,
+        Ok(record) => record.with_first_values(&assumptions.first_values),
         Err(reason) => return Diagnosis::unknown(reason),
     };
 
-    // The weaker levels only compare what was read, and so do not notice a value that nobody wrote.
     match check_level(rules, history, &record, level, limits) {
-        Verdict::Valid => record.unwritten_read().map_or_else(Diagnosis::valid, |read| {
-            let read = record.describe(read);
-            Diagnosis::unknown(format!(
-                "{read}, which nobody wrote; its write is missing, or came before the history, which `--unknown-initial` \
-                 allows for one value of each key"
-            ))
-        }),
+        Verdict::Valid => doubt_about_values(&record).map_or_else(Diagnosis::valid, Diagnosis::unknown),
         Verdict::Invalid { witness } => match guarantees::by_itself(&record, level) {
             None => Diagnosis::invalid(None, witness),
             Some(broken @ Verdict::Invalid { .. }) => Diagnosis::unnamed(broken),
@@ -349,7 +363,9 @@ fn check_level(
     };
 
     match verdict {
-        Verdict::Unknown { .. } => Ladder::of_paired(rules, history, &remaining(limits, since)).verdict(level).clone(),
+        Verdict::Unknown { .. } => {
+            Ladder::of_record(rules, history.history(), record, &remaining(limits, since)).verdict(level).clone()
+        }
         decided => decided,
     }
 }
@@ -436,6 +452,11 @@ fn registers(rules: &RegisterRules) -> Retold<CasRegister> {
         model: CasRegister { rules: rules.clone() },
         read: |model, operation, data| match operation.f() {
             "read" | "write" | "cas" => model.read(operation, data),
+            "delete" => {
+                let value = left_by_deletion(operation, &model.rules).clone();
+                let invoke = Event { f: "write".to_owned(), value, ..operation.invoke.clone() };
+                model.read(&Operation { invoke: &invoke, ..*operation }, data)
+            }
             _ => Ok(Meaning::Never),
         },
     }

@@ -56,6 +56,12 @@ impl RegisterCall<'_> {
         self.operation.ret.filter(|_| self.happened)
     }
 
+    /// Returns true if it is a `delete`. That of an absent key changes nothing, so a store such as etcd answers it with
+    /// the newest version that it has, and not with a new one.
+    pub(super) fn is_deletion(&self) -> bool {
+        self.operation.f() == "delete"
+    }
+
     /// Returns true if it returned before the other was called.
     pub(super) fn precedes(&self, other: &RegisterCall<'_>) -> bool {
         self.ret().is_some_and(|ret| ret < other.operation.call)
@@ -76,8 +82,8 @@ pub(super) struct RegisterRecord<'h> {
     pub(super) has_failed_cas: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
-    /// The value of a register that is empty.
-    pub(super) null: Datum,
+    /// For each key, its value while it is absent.
+    nothing: Vec<Datum>,
     pub(super) data: Data,
 }
 
@@ -105,7 +111,7 @@ impl<'h> RegisterRecord<'h> {
             versioned: false,
             has_failed_cas: false,
             initial,
-            null,
+            nothing: Vec::new(),
             data,
         };
 
@@ -135,13 +141,29 @@ impl<'h> RegisterRecord<'h> {
 
         record.sessions = sessions.len();
         record.users = users.len();
+        record.nothing = vec![null; record.keys.len()];
         Ok(record)
     }
 
-    /// Returns true if a call may have the same version as the write before it. The deletion of an absent key changes
-    /// nothing, so a store such as etcd answers it with the newest version that it has.
-    pub(super) fn may_repeat_version(&self, call: usize) -> bool {
-        self.calls[call].access == RegisterAccess::Write(self.null)
+    /// Notes the keys that were absent at first. With unknown initial values, the gate has replaced their `null`.
+    pub(super) fn with_first_values(mut self, first_values: &FxHashMap<String, Value>) -> Self {
+        for (key, nothing) in self.keys.iter().zip(&mut self.nothing) {
+            if first_values.get(key.unwrap_or_default()).is_some_and(Value::is_null) {
+                *nothing = self.initial;
+            }
+        }
+        self
+    }
+
+    /// Returns true if a call is a read that has found its key absent.
+    pub(super) fn finds_nothing(&self, call: &RegisterCall<'_>) -> bool {
+        call.access == RegisterAccess::Read(self.nothing[call.key])
+    }
+
+    /// Returns true if the history has only versions: no call has a value, and none is a deletion.
+    pub(super) fn lacks_values(&self) -> bool {
+        let writes_nothing = |call: &RegisterCall<'_>| call.access == RegisterAccess::Write(self.nothing[call.key]);
+        self.calls.iter().all(|call| self.finds_nothing(call) || (writes_nothing(call) && !call.is_deletion()))
     }
 
     /// Parses the operation on a register. None if it did not happen, or shows nothing.
@@ -159,6 +181,9 @@ impl<'h> RegisterRecord<'h> {
             }
             ("read", Outcome::Ok, Some(completion)) => Some(RegisterAccess::Read(self.data.intern(&completion.value))),
             ("write", Outcome::Ok | Outcome::Info, _) => Some(RegisterAccess::Write(self.data.intern(argument))),
+            ("delete", Outcome::Ok | Outcome::Info, _) => {
+                Some(RegisterAccess::Write(self.data.intern(left_by_deletion(operation, rules))))
+            }
             ("cas", Outcome::Ok | Outcome::Info, _) => match argument.as_array().map(Vec::as_slice) {
                 Some([old, new]) => Some(RegisterAccess::Cas(self.data.intern(old), self.data.intern(new))),
                 _ => {
@@ -168,7 +193,12 @@ impl<'h> RegisterRecord<'h> {
             },
             ("read" | "write" | "cas", ..) | (_, Outcome::Fail, _) => None,
             (f, ..) if super::PASSED_OVER.contains(&f) => None,
-            _ => return Err(grudge_checkers_invariants::jepsen::unexpected(operation, "`read`, `write` or `cas`")),
+            _ => {
+                return Err(grudge_checkers_invariants::jepsen::unexpected(
+                    operation,
+                    "`read`, `write`, `cas` or `delete`",
+                ));
+            }
         })
     }
 
@@ -186,10 +216,12 @@ impl<'h> RegisterRecord<'h> {
 
     /// Describes a call without its process.
     pub(super) fn describe_effect(&self, call: usize) -> String {
-        let RegisterCall { access, operation, version, happened, .. } = &self.calls[call];
+        let call = &self.calls[call];
+        let RegisterCall { access, operation, version, happened, .. } = call;
         let text = |datum: &Datum| self.data.text(*datum);
         let did = match access {
-            RegisterAccess::Read(value) if *value == self.null => "read nothing".to_owned(),
+            RegisterAccess::Read(_) if self.finds_nothing(call) => "read nothing".to_owned(),
+            RegisterAccess::Write(_) if call.is_deletion() => "deleted the value".to_owned(),
             RegisterAccess::Read(value) => format!("read {}", text(value)),
             RegisterAccess::Write(value) => format!("wrote {}", text(value)),
             RegisterAccess::Cas(old, new) => format!("replaced {} by {}", text(old), text(new)),
@@ -238,6 +270,11 @@ impl<'h> RegisterRecord<'h> {
         moments.sort_unstable_by_key(|moment| moment.0);
         moments
     }
+}
+
+/// Returns the value that a key has after its deletion: `null`, unless the gate has put the initial value in its place.
+pub(super) fn left_by_deletion<'r>(deletion: &Operation<'_>, rules: &'r RegisterRules) -> &'r Value {
+    if deletion.invoke.value == rules.initial { &rules.initial } else { &Value::Null }
 }
 
 /// The invocation or return of a call, with its number.

@@ -7,24 +7,27 @@
 //! place is above all that comes before it, and each read's place is below the next version of its key: then sorting by
 //! place, each write before the reads that share its place, and these by their calls, is legal.
 //!
+//! A read that may have several versions gets the oldest that fits its place, which again keeps the places lowest.
+//!
 //! A compare-and-set must also have replaced the value of the version before its own.
 //!
 //! Operations that succeeded without a version are left out: a contradiction between the others is still one, but
 //! without a contradiction the result is unknown. If a read found a value for which no write reported a version, the
 //! write is the one of unknown outcome with that value, if there is only one.
 //!
-//! The deletion of an absent key may repeat the newest version. The versions do not show whether the key was absent, so
-//! the result is also unknown if the only contradiction is that a deletion has the same place as another call.
+//! The deletion of an absent key may repeat the newest version. It makes no version of its key, and may share its place.
+//! If a deletion shares its place although its key seems to have had a value, the result is unknown: another deletion,
+//! whose outcome is unknown, may have come first.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashMap;
 
 use super::record::{CallEvent, RegisterAccess, RegisterRecord};
-use super::versions::{NOTHING, Sources, Version, Versions};
+use super::versions::{Candidate, NOTHING, Sources, Version, Versions};
 
 /// The order of operations that must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,43 +77,66 @@ pub(super) fn check_versions(record: &RegisterRecord<'_>, mode: OrderMode) -> Ve
     }
 }
 
+/// Returns the proof that a version of some key stands for two writes or two values.
+pub(super) fn contradiction(record: &RegisterRecord<'_>, inferred: &Versions<'_, '_>) -> Option<Witness> {
+    VersionOrder::collect(record, inferred, Sources::Any).err()
+}
+
 fn check_with(
     record: &RegisterRecord<'_>,
     inferred: &Versions<'_, '_>,
     mode: OrderMode,
     sources: Sources,
 ) -> VersionResult {
-    let mut versions = match VersionOrder::read(record, |at| inferred.of(at, sources)) {
-        Ok(versions) => versions,
-        Err(witness) => return VersionResult::Violation(witness),
-    };
-
-    if let Err(witness) = versions.check_compared().and_then(|()| versions.place(mode)) {
-        return VersionResult::Violation(witness);
+    match VersionOrder::collect(record, inferred, sources).and_then(|versions| versions.place_all(mode)) {
+        Ok(gap) => gap.map_or(VersionResult::Order, VersionResult::Gap),
+        Err(witness) => VersionResult::Violation(witness),
     }
-    versions.gap.map_or(VersionResult::Order, VersionResult::Gap)
+}
+
+/// The reason why a read has got one of its several versions, and no older one.
+#[derive(Clone, Copy)]
+struct VersionChoice {
+    /// The write that has this version.
+    source: Option<usize>,
+    /// The call with the newest place before the read.
+    follows: Option<usize>,
+    /// The call that shows the version which the key had in that place.
+    current: Option<usize>,
 }
 
 struct VersionOrder<'r, 'h> {
     record: &'r RegisterRecord<'h>,
+    inferred: &'r Versions<'r, 'h>,
+    sources: Sources,
     /// The versions of each key.
     keys: Vec<BTreeMap<i64, KnownVersion>>,
     /// For each call its own version, or that of the value it read.
     of: Vec<Option<i64>>,
     /// The writes of each value of a key.
     writers: FxHashMap<(usize, Datum), Vec<usize>>,
+    /// The reads whose version was chosen among several.
+    choices: FxHashMap<usize, VersionChoice>,
     /// The first call that cannot be placed.
     gap: Option<usize>,
 }
 
 impl<'r, 'h> VersionOrder<'r, 'h> {
     /// Collects the versions of all keys.
-    fn read<'v>(record: &'r RegisterRecord<'h>, version_of: impl Fn(usize) -> Version<'v>) -> Result<Self, Witness> {
+    fn collect(
+        record: &'r RegisterRecord<'h>,
+        inferred: &'r Versions<'r, 'h>,
+        sources: Sources,
+    ) -> Result<Self, Witness> {
+        let version_of = |at| inferred.of(at, sources);
         let mut versions = VersionOrder {
             record,
+            inferred,
+            sources,
             keys: record.keys.iter().map(|_| BTreeMap::new()).collect(),
             of: (0..record.calls.len()).map(|at| version_of(at).certain()).collect(),
             writers: FxHashMap::default(),
+            choices: FxHashMap::default(),
             gap: None,
         };
 
@@ -136,9 +162,17 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
             }
         }
 
-        versions.find_lost_writes()?;
-        versions.find_sources();
         Ok(versions)
+    }
+
+    /// Returns the first call that has no place, if the others do not contradict each other.
+    fn place_all(mut self, mode: OrderMode) -> Result<Option<usize>, Witness> {
+        self.find_lost_writes()?;
+        self.find_sources();
+        self.check_compared()?;
+        self.forget_idle_deletions();
+        self.place(mode)?;
+        Ok(self.gap)
     }
 
     /// Notes the version that a write has made.
@@ -149,10 +183,10 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         let other = known.shown;
 
         // Of the writes that have emptied a key with one version, all but one have found it absent.
-        if other == at || (known.value == value && record.may_repeat_version(at)) {
+        if other == at || (known.value == value && record.calls[at].is_deletion()) {
             return Ok(());
         }
-        if known.value == value && record.may_repeat_version(other) {
+        if known.value == value && record.calls[other].is_deletion() {
             *known = new;
             return Ok(());
         }
@@ -166,6 +200,11 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
     /// another read. If a call that happened has no version afterwards, it is the gap.
     fn find_sources(&mut self) {
         for (at, call) in self.record.calls.iter().enumerate() {
+            // These get their version when they are placed.
+            if self.inferred.of(at, self.sources).closest_to(NOTHING).is_some() {
+                continue;
+            }
+
             if let (RegisterAccess::Read(value), None) = (call.access, self.of[at]) {
                 let is_nothing = value == self.record.initial;
                 self.of[at] = match self.writers.get(&(call.key, value)).map_or(&[][..], Vec::as_slice) {
@@ -266,6 +305,17 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         self.record.witness(reason, before.map(|before| before.shown).into_iter().chain([write, shown]))
     }
 
+    /// Removes the versions of deletions that have found their key absent.
+    fn forget_idle_deletions(&mut self) {
+        for versions in &mut self.keys {
+            let mut before = self.record.initial;
+            versions.retain(|_, version| {
+                let is_same = std::mem::replace(&mut before, version.value) == version.value;
+                !(is_same && self.record.calls[version.shown].is_deletion())
+            });
+        }
+    }
+
     /// Places each call.
     fn place(&mut self, mode: OrderMode) -> Result<(), Witness> {
         let record = self.record;
@@ -290,6 +340,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
                 }
 
                 CallEvent::Return(at) => {
+                    self.choose_version(at, before[at]);
                     self.check(at, before[at])?;
                     let newest = &mut newest[group(at)];
                     if let Some(own) = self.of[at].filter(|own| *own > newest.place) {
@@ -302,52 +353,85 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         Ok(())
     }
 
+    /// Gives a read that may have several versions the oldest that its key can have in this place or later.
+    fn choose_version(&mut self, at: usize, NewestPlace { place, by }: NewestPlace) {
+        if self.of[at].is_some() {
+            return;
+        }
+
+        let current = self.keys[self.record.calls[at].key].range(..=place).next_back();
+        let floor = current.map_or(NOTHING, |(version, _)| *version);
+        let Some(Candidate { version, source }) = self.inferred.of(at, self.sources).closest_to(floor) else { return };
+
+        // A write that began after the read had ended refutes nothing, but it is no proof that all is well either.
+        let calls = &self.record.calls;
+        if source.is_some_and(|source| calls[at].precedes(&calls[source])) {
+            self.gap.get_or_insert(at);
+        }
+
+        let current = current.map(|(_, known)| known.shown);
+        self.of[at] = Some(version);
+        self.choices.insert(at, VersionChoice { source, follows: by.filter(|_| current.is_some()), current });
+    }
+
     /// Checks that a call can come after all that comes before it.
     fn check(&mut self, at: usize, NewestPlace { place, by }: NewestPlace) -> Result<(), Witness> {
         let record = self.record;
+        let call = &record.calls[at];
         let Some(version) = self.of[at] else { return Ok(()) };
         let Some(by) = by else { return Ok(()) };
-
-        let reason =
-            |more: &str| format!("{}, although {} before that began{more}", record.describe(at), record.describe(by));
-        let versions = &self.keys[record.calls[at].key];
-
-        // A write that has reported no version has that of a read, which is then part of the proof.
-        let shows_place = self.keys[record.calls[by].key].get(&place).map(|known| known.shown);
-        let shows_place = shows_place.filter(|_| record.calls[by].version.is_none());
-
-        // A write's own place has to be above all that comes before it.
-        if record.calls[at].access.produces().is_some() {
-            let shown = versions.get(&version).map_or(at, |version| version.shown);
-            return match place.cmp(&version) {
-                Ordering::Less => Ok(()),
-                Ordering::Equal if record.may_repeat_version(at) => self.leave_unplaced(at),
-                _ => Err(record.witness(reason(""), [at, by, shown].into_iter().chain(shows_place))),
-            };
-        }
+        let versions = &self.keys[call.key];
 
         // A read's place has to be below the next version of its key.
-        let above = (std::ops::Bound::Excluded(version), std::ops::Bound::Unbounded);
-        let is_absent = record.calls[at].access == RegisterAccess::Read(record.null);
-        match versions.range(above).next() {
-            Some((next, known)) if *next == place && is_absent && record.may_repeat_version(known.shown) => {
-                self.leave_unplaced(known.shown)
-            }
-            Some((next, KnownVersion { shown, .. })) if *next <= place => {
-                let more = if *shown == by {
-                    String::new()
-                } else {
-                    format!("; between the two, {}", record.describe(*shown))
-                };
-                Err(record.witness(reason(&more), [at, by, *shown].into_iter().chain(shows_place)))
-            }
-            _ => Ok(()),
+        if call.access.produces().is_none() {
+            let next = versions.range((Bound::Excluded(version), Bound::Unbounded)).next();
+            let Some((_, newer)) = next.filter(|(next, _)| **next <= place) else { return Ok(()) };
+            let more = match newer.shown == by {
+                true => String::new(),
+                false => format!("; the key had changed by then: {}", record.describe(newer.shown)),
+            };
+            return Err(self.out_of_order(at, by, newer.shown, &more));
         }
+
+        // A write's own place has to be above all that comes before it.
+        let made = versions.get(&version);
+        if place > version || (place == version && !call.is_deletion()) {
+            return Err(self.out_of_order(at, by, made.map_or(at, |made| made.shown), ""));
+        }
+
+        if place == version && made.is_some_and(|made| made.write == Some(at)) {
+            self.gap.get_or_insert(at);
+        }
+        Ok(())
     }
 
-    /// Notes that a call has no certain place, which is no contradiction.
-    fn leave_unplaced(&mut self, at: usize) -> Result<(), Witness> {
-        self.gap.get_or_insert(at);
-        Ok(())
+    /// Makes the counterexample for a call that cannot come after `by`, as the version of `shown` proves.
+    fn out_of_order(&self, at: usize, by: usize, shown: usize, more: &str) -> Witness {
+        let record = self.record;
+        let mut calls = vec![at, shown];
+
+        // An update that only a compare-and-set has seen is needed because of the value before it.
+        let versions = &self.keys[record.calls[at].key];
+        if let Some(version) = self.of[at].filter(|_| !record.calls[at].happened)
+            && versions.get(&version).is_some_and(|known| known.write != Some(at))
+        {
+            calls.extend(versions.range(..version).next_back().map(|(_, before)| before.shown));
+        }
+
+        // A call may have its version from another one, or from a choice that earlier calls have forced.
+        let mut earlier = Some(by);
+        while let Some(cause) = earlier {
+            let call = &record.calls[cause];
+            let known = self.of[cause].and_then(|version| self.keys[call.key].get(&version));
+            calls.push(cause);
+            calls.extend(known.map(|known| known.shown).filter(|_| call.version != self.of[cause]));
+
+            let choice = self.choices.get(&cause);
+            calls.extend(choice.into_iter().flat_map(|choice| [choice.source, choice.current]).flatten());
+            earlier = choice.and_then(|choice| choice.follows);
+        }
+
+        let reason = format!("{}, although {} before that began{more}", record.describe(at), record.describe(by));
+        record.witness(reason, calls)
     }
 }

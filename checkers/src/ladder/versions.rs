@@ -3,7 +3,8 @@
 //! Most calls report their version. That of a read has to be inferred from the writes of its value in three cases:
 //!
 //! - It reports none.
-//! - It has found nothing. Stores give an absent key any version, such as 0.
+//! - It has found nothing. Stores give an absent key any version, such as 0. It is believed only if a `write` of `null`
+//!   has the same, or if the history has no values at all.
 //! - It has found the initial value, with a version below all others of its key: a history may begin when its keys have
 //!   versions already.
 //!
@@ -134,6 +135,8 @@ pub(super) struct Versions<'r, 'h> {
     writes: FxHashMap<(usize, Datum), ValueWrites>,
     /// For each key, the lowest version that cannot be that of its initial state.
     lowest_written: Vec<i64>,
+    /// True if the history has only versions, so that `null` does not mean that a key is absent.
+    lacks_values: bool,
 }
 
 impl<'r, 'h> Versions<'r, 'h> {
@@ -144,7 +147,7 @@ impl<'r, 'h> Versions<'r, 'h> {
         for call in &record.calls {
             match (call.access, call.version) {
                 (RegisterAccess::Read(value), version)
-                    if version.is_none() || value == record.initial || value == record.null =>
+                    if version.is_none() || value == record.initial || record.finds_nothing(call) =>
                 {
                     writes.entry((call.key, value)).or_default();
                 }
@@ -166,7 +169,7 @@ impl<'r, 'h> Versions<'r, 'h> {
         }
 
         writes.values_mut().for_each(ValueWrites::sort);
-        Versions { record, writes, lowest_written }
+        Versions { record, writes, lowest_written, lacks_values: record.lacks_values() }
     }
 
     /// Returns what is known about the version of a call.
@@ -187,17 +190,22 @@ impl<'r, 'h> Versions<'r, 'h> {
         }
 
         // A value with a version below those of all writes comes from none of them.
-        let precedes_writes = call.version.is_some() && value != self.record.null;
+        let precedes_writes = call.version.is_some() && !self.finds_absent_key(call);
         let writes = of_value.filter(|_| !precedes_writes).map_or(&[][..], |writes| writes.up_to(horizon));
         let initial_state = (value == self.record.initial).then_some(Candidate::INITIAL_STATE);
         Version::Inferred(Candidates { initial_state, writes, horizon })
     }
 
+    fn finds_absent_key(&self, read: &RegisterCall<'_>) -> bool {
+        self.record.finds_nothing(read) && !self.lacks_values
+    }
+
     /// Returns true if the version that a read has reported has to be that of a write.
     fn is_of_a_write(&self, read: &RegisterCall<'_>, value: Datum, version: i64) -> bool {
-        if value == self.record.null {
-            let deletions = self.writes.get(&(read.key, value)).map_or(&[][..], |writes| &writes.versioned);
-            return deletions.binary_search_by_key(&version, |deletion| deletion.version).is_ok();
+        if self.finds_absent_key(read) {
+            let writes = self.writes.get(&(read.key, value)).map_or(&[][..], |writes| &writes.versioned);
+            let found = writes.binary_search_by_key(&version, |write| write.version);
+            return found.is_ok_and(|found| !self.record.calls[writes[found].at].is_deletion());
         }
 
         version >= self.lowest_written[read.key]

@@ -231,7 +231,7 @@ fn collect(
     for op in log.ops() {
         for (is_completion, event) in [false, true].into_iter().zip(&mut events) {
             log.fill(op, is_completion, event);
-            canonical.rename(event);
+            canonical.rename_for_register(event);
         }
 
         // An operation that the model cannot read is reported by the check.

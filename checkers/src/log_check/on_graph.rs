@@ -70,7 +70,7 @@ impl Trial<'_> {
                 if self.criterion.needs_client_names() {
                     self.log.name_client(op, event);
                 }
-                canonical.rename(event);
+                canonical.rename_for_register(event);
                 census.push(event);
             }
 

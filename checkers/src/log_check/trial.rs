@@ -96,7 +96,7 @@ impl Trial<'_> {
         let canonical = Canonical::new(&no_events, self.criterion, self.assumptions);
 
         let mut events = self.log.events_of(op);
-        events.iter_mut().for_each(|event| canonical.rename(event));
+        events.iter_mut().for_each(|event| canonical.rename_for_register(event));
         events
     }
 

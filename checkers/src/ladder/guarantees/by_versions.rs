@@ -1,15 +1,19 @@
 //! Checks the guarantees by the versions that the system gave, in O(n log n).
 
+use std::cell::LazyCell;
+
 use grudge_checkers_core::verdict::Verdict;
 
 use super::{ChainLink, GUARANTEES, Guarantee, SessionOrder, VersionSide};
 use crate::ladder::Level;
 use crate::ladder::record::RegisterRecord;
+use crate::ladder::version_order::contradiction;
 use crate::ladder::versions::{Candidate, NOTHING, Sources, Version, Versions};
 
 /// Returns the verdict on each guarantee.
 pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
     let versions = Versions::new(record);
+    let contradiction = LazyCell::new(|| contradiction(record, &versions));
 
     let judge = |guarantee: Guarantee| {
         let order = guarantee.session_order(record);
@@ -26,7 +30,12 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
                     ),
                 },
             },
-            verdict => verdict,
+
+            // A stale value may hide behind a version that is not its own.
+            Verdict::Valid => contradiction.as_ref().map_or(Verdict::Valid, |witness| Verdict::Unknown {
+                reason: format!("no violation found, but the versions cannot be trusted, since {}", witness.reason),
+            }),
+            unknown @ Verdict::Unknown { .. } => unknown,
         }
     };
     GUARANTEES.into_iter().map(|guarantee| (guarantee.level, judge(guarantee))).collect()
@@ -60,7 +69,7 @@ impl Guarantee {
             let Some(Candidate { version: own, source }) = version_of(after).closest_to(seen.version) else { continue };
 
             // A read may see the same version again, but a write has to make a newer one.
-            let needs_newer = self.after == VersionSide::Written && !record.may_repeat_version(after);
+            let needs_newer = self.after == VersionSide::Written && !record.calls[after].is_deletion();
             if own < seen.version || (own == seen.version && needs_newer) {
                 let causes = std::iter::successors(Some(seen), |cause| newest[cause.raised_by?]);
                 let earlier = causes.flat_map(|cause| cause.source.into_iter().chain([cause.call]));
@@ -69,9 +78,8 @@ impl Guarantee {
             }
         }
 
-        let mut compared = order.links.iter().map(|link| link.call).chain(order.uses.iter().map(|(after, _)| *after));
-        let is_read = |at: usize| record.calls[at].access.produces().is_none();
-        match compared.find(|&at| is_read(at) && version_of(at).closest_to(NOTHING).is_none()) {
+        let lacks_version = |at: usize| record.calls[at].happened && version_of(at).closest_to(NOTHING).is_none();
+        match first_compared(order, lacks_version) {
             Some(unplaced) => Verdict::Unknown { reason: record.lack_of_version(unplaced) },
             None => Verdict::Valid,
         }
@@ -104,4 +112,17 @@ impl Guarantee {
         }
         newest
     }
+}
+
+/// Returns a call with some property that the guarantee compares with another call.
+fn first_compared(order: &SessionOrder, has_property: impl Fn(usize) -> bool) -> Option<usize> {
+    let with_property = |call: usize| Some(call).filter(|call| has_property(*call));
+
+    let mut up_to_link: Vec<Option<usize>> = Vec::with_capacity(order.links.len());
+    for link in &order.links {
+        let earlier = link.before.and_then(|before| up_to_link[before]);
+        up_to_link.push(earlier.or_else(|| with_property(link.call)));
+    }
+
+    order.uses.iter().find_map(|&(after, link)| up_to_link[link].or_else(|| with_property(after)))
 }

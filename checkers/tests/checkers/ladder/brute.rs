@@ -18,7 +18,7 @@ fn happened(operation: &Operation<'_>) -> bool {
 
 fn written<'h>(operation: &Operation<'h>) -> Option<&'h Value> {
     match operation.f() {
-        "write" => Some(&operation.invoke.value),
+        "write" | "delete" => Some(&operation.invoke.value),
         "cas" => Some(&operation.invoke.value[1]),
         _ => None,
     }
@@ -38,7 +38,7 @@ fn version(operation: &Operation<'_>) -> Option<i64> {
 }
 
 fn is_deletion(operation: &Operation<'_>) -> bool {
-    operation.f() == "write" && operation.invoke.value.is_null()
+    operation.f() == "delete"
 }
 
 fn returned_before(one: &Operation<'_>, other: &Operation<'_>) -> bool {
@@ -211,7 +211,7 @@ impl<'h> Brute<'h> {
     fn keeps_chosen_versions(&self, level: Level, versions: &BTreeMap<usize, Option<Age>>) -> bool {
         let (first, then) = sides(level);
         let age = |side: Side, operation: &Operation<'_>| match (side, operation.f()) {
-            (Side::Saw, "write") | (Side::Wrote, "read") => None,
+            (Side::Saw, "write" | "delete") | (Side::Wrote, "read") => None,
             _ => versions[&operation.call],
         };
 

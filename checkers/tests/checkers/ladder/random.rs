@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 pub struct Case {
     pub history: History,
-    /// True if every level can be decided: each value was written once, and all answers have a version or none does.
+    /// True if every level can be decided: each value was written once, no version has two values, and all answers have a
+    /// version or none does.
     pub complete: bool,
     /// The indexes of the answers to deletions that have changed nothing, and so repeat the newest version.
     idle_deletions: Vec<u64>,
@@ -70,10 +71,11 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                 let key = keys[rng.random_range(0..keys.len())];
                 next_value += 1;
 
-                // One of the repeated values is `null`, whose write is a deletion.
+                // One of the repeated values is `null`, which a write or a deletion leaves.
                 let number = if unique { next_value } else { rng.random_range(0..3) };
                 let fresh = if number == 0 { Value::Null } else { json!(number) };
                 let (f, argument) = match rng.random_range(0..5) {
+                    0 | 1 if left >= quiet && fresh.is_null() && rng.random_ratio(3, 4) => ("delete", fresh),
                     0 | 1 if left >= quiet => ("write", fresh),
                     2 if left >= quiet && rng.random_ratio(1, 2) => {
                         ("cas", json!([seen(rng, &log, key, lag).0, fresh]))
@@ -107,9 +109,9 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                     }
                 }
 
-                if kind == Kind::Ok && f == "write" && version.is_some_and(|version| is_idle(&log, key, version)) {
+                if kind == Kind::Ok && f == "delete" && version.is_some_and(|version| is_idle(&log, key, version)) {
                     idle_deletions.push(events.len() as u64);
-                } else if kind == Kind::Ok && f == "write" && rng.random_ratio(lies, 24) {
+                } else if kind == Kind::Ok && matches!(f, "write" | "delete") && rng.random_ratio(lies, 24) {
                     version = version.map(|version| (version + rng.random_range(-2..=2)).max(1));
                 }
 
@@ -132,7 +134,11 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
 
     let answers = || events.iter().filter(|event| event.kind == Kind::Ok);
     let whole = answers().all(|event| event.version.is_some() != (event.f == "read" && event.value.is_null()));
-    let complete = unique && (whole || answers().all(|event| event.version.is_none()));
+    let left = |event: &Event| if event.f == "cas" { event.value[1].clone() } else { event.value.clone() };
+    let states = Vec::from_iter(answers().filter_map(|event| Some((event.version?, left(event)))));
+    let is_trusted = states.iter().all(|one| states.iter().all(|other| one.0 != other.0 || one.1 == other.1));
+
+    let complete = unique && is_trusted && (whole || answers().all(|event| event.version.is_none()));
     Case { history: History { events }, complete, idle_deletions }
 }
 
@@ -167,8 +173,8 @@ fn apply(
             return (Kind::Ok, value, version);
         }
         // As in etcd, the deletion of an absent key may change nothing.
-        "write" if argument.is_null() && seen(rng, log, key, 0).0.is_null() && rng.random_ratio(2, 3) => {}
-        "write" => log.push(Write { key, value: argument.clone() }),
+        "delete" if seen(rng, log, key, 0).0.is_null() && rng.random_ratio(2, 3) => {}
+        "write" | "delete" => log.push(Write { key, value: argument.clone() }),
         _ if seen(rng, log, key, lag.min(1)).0 == argument[0] => log.push(Write { key, value: argument[1].clone() }),
         _ => return (Kind::Fail, argument.clone(), None),
     }

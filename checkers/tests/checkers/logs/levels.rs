@@ -212,7 +212,65 @@ fn a_deletion_may_not_have_an_older_version_than_the_write_before_it() {
 #[test]
 fn the_deletion_of_an_absent_key_does_not_make_an_earlier_read_stale() {
     let rows = ["a,write,y,1,11", "a,read,x,,0", "a,delete,x,,11"];
-    assert_says(&judged(&rows, "linearizable", one_counter()), "unknown", "no certain place");
+    assert_says(&judged(&rows, "linearizable", one_counter()), "valid", "");
+}
+
+#[test]
+fn a_read_of_nothing_may_report_the_version_of_any_deletion() {
+    let tombstone = ["a,delete,x,,1", "a,write,y,1,2", "a,delete,x,,2", "a,read,x,,1"];
+    let zero = ["a,delete,x,,0", "a,write,x,1,1", "a,delete,x,,2", "a,read,x,,0"];
+
+    for rows in [tombstone, zero] {
+        assert_says(&judged(&rows, "linearizable", one_counter()), "valid", "");
+        assert_says(&judged(&rows, "read-your-writes", one_counter()), "valid", "");
+    }
+}
+
+#[test]
+fn a_read_of_nothing_is_as_new_as_the_deletion_that_it_must_have_seen() {
+    let rows = ["a,write,x,1,1", "a,write,y,1,2", "a,write,y,2,3", "a,delete,x,,4"];
+    let reads = ["b,read,x,1,1", "b,read,x,,0", "b,read,y,1,2"];
+    assert_says(&judged(&[&rows[..], &reads].concat(), "sequential", one_counter()), "invalid", "read nothing");
+}
+
+#[test]
+fn the_version_of_an_absent_key_is_not_believed_with_unknown_initial_values() {
+    let lost = ["a,write,x,1,11", "a,read,x,,11"];
+    assert_says(&judged(&lost, "read-your-writes", unknown_initial()), "invalid", "read nothing");
+
+    let stale = ["a,write,x,1,11", "b,read,x,,11"];
+    assert_says(&judged(&stale, "sequential", unknown_initial()), "valid", "");
+}
+
+#[test]
+fn a_guarantee_that_compares_a_write_without_a_version_is_not_known_to_hold() {
+    let rows = ["a,write,x,1,", "a,read,x,,", "a,read,x,1,1"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "unknown", "no certain place");
+}
+
+#[test]
+fn a_stale_value_does_not_pass_for_its_fresh_version() {
+    let rows = ["a,write,x,1,1", "a,write,x,2,2", "a,read,x,1,2"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "unknown", "one version has two values");
+}
+
+#[test]
+fn a_read_without_a_value_may_not_go_back_to_a_version_from_before_the_history() {
+    let rows = ["a,write,x,,5", "a,read,x,,3"];
+    assert_says(&judged(&rows, "read-your-writes", one_counter()), "invalid", "version 3");
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
+}
+
+#[test]
+fn a_write_without_a_value_may_not_repeat_a_version() {
+    let rows = ["a,write,x,,5", "a,write,x,,5", "a,read,x,,5"];
+    assert_says(&judged(&rows, "monotonic-writes", one_counter()), "invalid", "");
+}
+
+#[test]
+fn no_line_of_the_ladder_holds_beside_a_value_that_nobody_wrote() {
+    let rows = ["a,write,x,1,1", "a,read,x,9,2"];
+    assert_says(&judged(&rows, "ladder", one_counter()), "invalid", "read your writes: unknown");
 }
 
 #[test]
