@@ -38,6 +38,12 @@ pub(crate) fn judge_each_level<Answer>(
     // A linearizable history satisfies all other levels.
     if judged(&mut answer).judgement.verdict != Verdict::Valid {
         for Rung { level, verdict } in ladder.rungs.iter_mut().skip(1) {
+            // Each level reads the history again, however little time it is given.
+            if began.elapsed() >= request.limits.time {
+                *verdict = Verdict::Unknown { reason: "no time was left for this level".to_owned() };
+                continue;
+            }
+
             let mut of_level = judge_level(*level)?;
             verdict.clone_from(&judged(&mut of_level).judgement.verdict);
 
