@@ -34,7 +34,8 @@
 //! If any successful operation has a version, versions are part of the results: all levels but the last require an
 //! order in which the writes of all keys are in the order of their versions, as in [`session`](grudge_checkers_invariants::session). That is
 //! decided in O(n log n) ([`mod@version_order`]). A write that succeeded without a version has no place in that order,
-//! so a level that compares it can be broken but cannot hold. A read without one has that of a write of its value ([`mod@versions`]).
+//! so a level that compares it can be broken but cannot hold. A read without one has that of a write of its value
+//! ([`mod@versions`]).
 //!
 //! Without versions any order of the writes is possible. Each guarantee is checked together with the stronger ones that
 //! hold: so all guarantees that hold do so with *one* order of the writes, and of two that contradict each other the

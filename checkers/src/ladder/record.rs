@@ -80,6 +80,8 @@ pub(super) struct RegisterRecord<'h> {
     pub(super) versioned: bool,
     /// True if a compare-and-set failed that shows something about the value. It is not among the calls.
     pub(super) has_failed_cas: bool,
+    /// True if an update with a value has failed. It is not among the calls.
+    has_failed_value: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
     /// For each key, its value while it is absent.
@@ -110,6 +112,7 @@ impl<'h> RegisterRecord<'h> {
             has_users: false,
             versioned: false,
             has_failed_cas: false,
+            has_failed_value: false,
             initial,
             nothing: Vec::new(),
             data,
@@ -119,6 +122,7 @@ impl<'h> RegisterRecord<'h> {
         let mut sessions: FxHashMap<Process, usize> = FxHashMap::default();
         let mut users: FxHashMap<User<'h>, usize> = FxHashMap::default();
         for &operation in history.operations() {
+            record.has_failed_value |= operation.outcome() == Outcome::Fail && has_value(&operation);
             let Some(access) = record.access(&operation, rules)? else { continue };
             let happened = operation.outcome() == Outcome::Ok;
             let key = *keys.entry(operation.key()).or_insert_with(|| {
@@ -160,10 +164,12 @@ impl<'h> RegisterRecord<'h> {
         call.access == RegisterAccess::Read(self.nothing[call.key])
     }
 
-    /// Returns true if the history has only versions: no call has a value, and none is a deletion.
+    /// Returns true if the history has only versions: it has writes, but no operation has a value.
     pub(super) fn lacks_values(&self) -> bool {
         let writes_nothing = |call: &RegisterCall<'_>| call.access == RegisterAccess::Write(self.nothing[call.key]);
-        self.calls.iter().all(|call| self.finds_nothing(call) || (writes_nothing(call) && !call.is_deletion()))
+        let has_write = self.calls.iter().any(|call| writes_nothing(call) && !call.is_deletion());
+        let has_value = self.calls.iter().any(|call| !self.finds_nothing(call) && !writes_nothing(call));
+        has_write && !has_value && !self.has_failed_value
     }
 
     /// Parses the operation on a register. None if it did not happen, or shows nothing.
@@ -270,6 +276,10 @@ impl<'h> RegisterRecord<'h> {
         moments.sort_unstable_by_key(|moment| moment.0);
         moments
     }
+}
+
+fn has_value(operation: &Operation<'_>) -> bool {
+    matches!(operation.f(), "write" | "cas") && !argument(operation).is_null()
 }
 
 /// Returns the value that a key has after its deletion: `null`, unless the gate has put the initial value in its place.

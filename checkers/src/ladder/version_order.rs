@@ -73,6 +73,12 @@ pub(super) fn check_versions(record: &RegisterRecord<'_>, mode: OrderMode) -> Ve
     // An order in which no read sees a later write is legal in both modes, but only real time demands one.
     match check_with(record, &inferred, mode, Sources::Earlier) {
         VersionResult::Violation(_) if mode == OrderMode::Session => check_with(record, &inferred, mode, Sources::Any),
+
+        // An update of unknown outcome need not have happened, so it leaves no gap if there is an order without it.
+        gap @ VersionResult::Gap(_) => match check_with(record, &inferred, mode, Sources::Versioned) {
+            VersionResult::Order => VersionResult::Order,
+            VersionResult::Violation(_) | VersionResult::Gap(_) => gap,
+        },
         result => result,
     }
 }
@@ -182,13 +188,20 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
         let known = self.keys[record.calls[at].key].entry(version).or_insert(new);
         let other = known.shown;
 
-        // Of the writes that have emptied a key with one version, all but one have found it absent.
-        if other == at || (known.value == value && record.calls[at].is_deletion()) {
+        if other == at {
             return Ok(());
         }
-        if known.value == value && record.calls[other].is_deletion() {
-            *known = new;
-            return Ok(());
+
+        // Of the writes that have emptied a key with one version, all but one are deletions that have found it absent.
+        let empties = |call: usize| record.calls[call].is_deletion() || !self.inferred.lacks_values;
+        if known.value == value && empties(at) && empties(other) {
+            if record.calls[at].is_deletion() {
+                return Ok(());
+            }
+            if record.calls[other].is_deletion() {
+                *known = new;
+                return Ok(());
+            }
         }
 
         let one = record.describe(other);
@@ -308,10 +321,14 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
     /// Removes the versions of deletions that have found their key absent.
     fn forget_idle_deletions(&mut self) {
         for versions in &mut self.keys {
-            let mut before = self.record.initial;
+            let mut before = Some(self.record.initial);
             versions.retain(|_, version| {
-                let is_same = std::mem::replace(&mut before, version.value) == version.value;
-                !(is_same && self.record.calls[version.shown].is_deletion())
+                let is_deletion = self.record.calls[version.shown].is_deletion();
+                let is_idle = is_deletion && before == Some(version.value);
+
+                // In a history without values, a write leaves an unknown one.
+                before = Some(version.value).filter(|_| is_deletion || !self.inferred.lacks_values);
+                !is_idle
             });
         }
     }
@@ -395,7 +412,8 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
 
         // A write's own place has to be above all that comes before it.
         let made = versions.get(&version);
-        if place > version || (place == version && !call.is_deletion()) {
+        let may_repeat = call.is_deletion() && call.version.is_some();
+        if place > version || (place == version && !may_repeat) {
             return Err(self.out_of_order(at, by, made.map_or(at, |made| made.shown), ""));
         }
 

@@ -4,14 +4,18 @@
 //!
 //! - It reports none.
 //! - It has found nothing. Stores give an absent key any version, such as 0. It is believed only if a `write` of `null`
-//!   has the same, or if the history has no values at all.
+//!   has the same, and the key has no deletion.
 //! - It has found the initial value, with a version below all others of its key: a history may begin when its keys have
 //!   versions already.
 //!
 //! A value may have been written several times, as `null` is by deletions, so such a read may have several versions.
+//!
+//! In a history without values, all writes seem to write `null` and all reads to find nothing. There a read has found
+//! its key absent if it has no version, or if its key has deletions and no write with that version. Only a deletion or
+//! the initial state explains such a read.
 
 use grudge_checkers_linearizability::model::Datum;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
 
@@ -21,6 +25,8 @@ pub(super) const NOTHING: i64 = i64::MIN;
 /// The writes from which a read may have its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sources {
+    /// Those that were called before the read returned, and have reported a version.
+    Versioned,
     /// Those that were called before the read returned.
     Earlier,
     /// All, since the levels below linearizability ignore real time.
@@ -34,6 +40,10 @@ struct ValueWrites {
     versioned: Vec<VersionedWrite>,
     /// The position of the first call that has reported no version.
     first_unversioned: Option<usize>,
+    /// True if one of them is a deletion.
+    has_deletion: bool,
+    /// The versions of the others.
+    of_plain_writes: FxHashSet<i64>,
 }
 
 impl ValueWrites {
@@ -136,13 +146,14 @@ pub(super) struct Versions<'r, 'h> {
     /// For each key, the lowest version that cannot be that of its initial state.
     lowest_written: Vec<i64>,
     /// True if the history has only versions, so that `null` does not mean that a key is absent.
-    lacks_values: bool,
+    pub(super) lacks_values: bool,
 }
 
 impl<'r, 'h> Versions<'r, 'h> {
     pub(super) fn new(record: &'r RegisterRecord<'h>) -> Self {
         let mut writes: FxHashMap<(usize, Datum), ValueWrites> = FxHashMap::default();
         let mut lowest_written = vec![i64::MAX; record.keys.len()];
+        let lacks_values = record.lacks_values();
 
         for call in &record.calls {
             match (call.access, call.version) {
@@ -159,8 +170,12 @@ impl<'r, 'h> Versions<'r, 'h> {
         for (at, call) in record.calls.iter().enumerate() {
             let Some(value) = call.access.produces() else { continue };
             let Some(of_value) = writes.get_mut(&(call.key, value)) else { continue };
+            of_value.has_deletion |= call.is_deletion();
+            of_value.of_plain_writes.extend(call.version.filter(|_| !call.is_deletion()));
+
             let called = call.operation.call;
             match call.version {
+                Some(_) if lacks_values && !call.is_deletion() => {}
                 Some(version) => {
                     of_value.versioned.push(VersionedWrite { version, at, called, earliest_from_here: called })
                 }
@@ -169,7 +184,7 @@ impl<'r, 'h> Versions<'r, 'h> {
         }
 
         writes.values_mut().for_each(ValueWrites::sort);
-        Versions { record, writes, lowest_written, lacks_values: record.lacks_values() }
+        Versions { record, writes, lowest_written, lacks_values }
     }
 
     /// Returns what is known about the version of a call.
@@ -183,29 +198,33 @@ impl<'r, 'h> Versions<'r, 'h> {
             return Version::Reported(version);
         }
 
-        let horizon = call.ret().filter(|_| sources == Sources::Earlier).unwrap_or(usize::MAX);
+        let horizon = call.ret().filter(|_| sources != Sources::Any).unwrap_or(usize::MAX);
         let of_value = self.writes.get(&(call.key, value));
-        if of_value.and_then(|writes| writes.first_unversioned).is_some_and(|called| called < horizon) {
+        let first_unversioned = of_value.and_then(|writes| writes.first_unversioned);
+        if sources != Sources::Versioned && first_unversioned.is_some_and(|called| called < horizon) {
             return Version::Unknown;
         }
 
         // A value with a version below those of all writes comes from none of them.
-        let precedes_writes = call.version.is_some() && !self.finds_absent_key(call);
+        let precedes_writes = call.version.is_some() && !self.may_find_absent_key(call, value);
         let writes = of_value.filter(|_| !precedes_writes).map_or(&[][..], |writes| writes.up_to(horizon));
-        let initial_state = (value == self.record.initial).then_some(Candidate::INITIAL_STATE);
+        let may_be_initial = value == self.record.initial || (precedes_writes && self.lacks_values);
+        let initial_state = may_be_initial.then_some(Candidate::INITIAL_STATE);
         Version::Inferred(Candidates { initial_state, writes, horizon })
     }
 
-    fn finds_absent_key(&self, read: &RegisterCall<'_>) -> bool {
-        self.record.finds_nothing(read) && !self.lacks_values
+    /// Returns true if the version of a read may be one that the store gives to an absent key.
+    fn may_find_absent_key(&self, read: &RegisterCall<'_>, value: Datum) -> bool {
+        let has_deletion = || self.writes.get(&(read.key, value)).is_some_and(|writes| writes.has_deletion);
+        self.record.finds_nothing(read) && (!self.lacks_values || has_deletion())
     }
 
     /// Returns true if the version that a read has reported has to be that of a write.
     fn is_of_a_write(&self, read: &RegisterCall<'_>, value: Datum, version: i64) -> bool {
-        if self.finds_absent_key(read) {
-            let writes = self.writes.get(&(read.key, value)).map_or(&[][..], |writes| &writes.versioned);
-            let found = writes.binary_search_by_key(&version, |write| write.version);
-            return found.is_ok_and(|found| !self.record.calls[writes[found].at].is_deletion());
+        if self.may_find_absent_key(read, value) {
+            // A deletion after a write of `null` may have changed nothing, and then the read may still show that write.
+            let writes = self.writes.get(&(read.key, value)).filter(|writes| self.lacks_values || !writes.has_deletion);
+            return writes.is_some_and(|writes| writes.of_plain_writes.contains(&version));
         }
 
         version >= self.lowest_written[read.key]

@@ -20,7 +20,7 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
         let with = |sources| guarantee.by_versions(record, &order, |at| versions.of(at, sources));
 
         // The guarantees ignore real time, but a read that only a later write explains is no proof that they hold.
-        match with(Sources::Earlier) {
+        let verdict = match with(Sources::Earlier) {
             Verdict::Invalid { witness } => match with(Sources::Any) {
                 broken @ Verdict::Invalid { .. } => broken,
                 Verdict::Valid | Verdict::Unknown { .. } => Verdict::Unknown {
@@ -31,12 +31,19 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
                 },
             },
 
-            // A stale value may hide behind a version that is not its own.
-            Verdict::Valid => contradiction.as_ref().map_or(Verdict::Valid, |witness| Verdict::Unknown {
-                reason: format!("no violation found, but the versions cannot be trusted, since {}", witness.reason),
-            }),
-            unknown @ Verdict::Unknown { .. } => unknown,
+            // A read may have seen a write without a version, but need not have.
+            Verdict::Unknown { .. } if with(Sources::Versioned) == Verdict::Valid => Verdict::Valid,
+            verdict => verdict,
+        };
+
+        // A stale value may hide behind a version that is not its own.
+        if verdict == Verdict::Valid
+            && let Some(witness) = &*contradiction
+        {
+            let reason = format!("no violation found, but the versions cannot be trusted, since {}", witness.reason);
+            return Verdict::Unknown { reason };
         }
+        verdict
     };
     GUARANTEES.into_iter().map(|guarantee| (guarantee.level, judge(guarantee))).collect()
 }

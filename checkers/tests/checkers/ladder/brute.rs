@@ -89,6 +89,29 @@ struct Sequence {
     learnt: BTreeMap<usize, i64>,
 }
 
+impl Sequence {
+    /// The known versions must grow along the order of the writes. The deletion of an absent key may repeat the newest.
+    fn has_growing_versions(&self) -> bool {
+        let mut highest = i64::MIN;
+        let mut is_newest = true;
+
+        for write in &self.order {
+            let is_idle = self.idle.contains(write);
+            let Some(&version) = self.learnt.get(write) else {
+                is_newest &= is_idle;
+                continue;
+            };
+
+            if version < highest || (version == highest && !(is_idle && is_newest)) {
+                return false;
+            }
+            highest = version;
+            is_newest = true;
+        }
+        true
+    }
+}
+
 impl<'h> Brute<'h> {
     pub fn new(history: &'h History) -> Self {
         let operations = history.operations().expect("the history pairs");
@@ -168,13 +191,7 @@ impl<'h> Brute<'h> {
             next.learnt.extend(version(operation).map(|version| (at, version)));
         }
 
-        // The known versions must grow along the order of the writes. The deletion of an absent key may repeat one.
-        let known = next.order.iter().filter(|write| next.learnt.contains_key(write));
-        let is_growing = known.is_sorted_by(|one, other| match next.idle.contains(other) {
-            true => next.learnt[one] <= next.learnt[other],
-            false => next.learnt[one] < next.learnt[other],
-        });
-        is_growing.then_some(next)
+        next.has_growing_versions().then_some(next)
     }
 
     /// Tries each version that each read may have. A read that may have seen a write without a version is left out, and

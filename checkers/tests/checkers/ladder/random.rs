@@ -35,6 +35,10 @@ struct Write {
 pub fn case(rng: &mut ChaCha8Rng) -> Case {
     loop {
         let case = any_case(rng);
+        if has_only_empty_writes(&case.history) {
+            continue;
+        }
+
         let changes = case.history.events.iter().filter(|event| !case.idle_deletions.contains(&event.index));
         let versions = changes.filter_map(|event| Some((event.version?, event.key.clone()?)));
         let mut of: BTreeMap<i64, String> = BTreeMap::new();
@@ -42,6 +46,11 @@ pub fn case(rng: &mut ChaCha8Rng) -> Case {
             return case;
         }
     }
+}
+
+/// Returns true for a history that looks as if its values had not been recorded. The reference takes `null` for a value.
+fn has_only_empty_writes(history: &History) -> bool {
+    history.events.iter().any(|event| event.f == "write") && history.events.iter().all(|event| event.value.is_null())
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {

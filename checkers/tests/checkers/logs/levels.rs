@@ -262,6 +262,34 @@ fn a_read_without_a_value_may_not_go_back_to_a_version_from_before_the_history()
 }
 
 #[test]
+fn a_read_without_a_value_may_not_see_a_deleted_version() {
+    let rows = ["a,write,x,,1", "a,delete,x,,2", "a,read,x,,1"];
+    assert_says(&judged(&rows, "linearizable", one_counter()), "invalid", "");
+}
+
+#[test]
+fn only_a_deletion_explains_an_absent_key_in_a_history_without_values() {
+    let deleted = ["a,write,x,,1", "a,delete,x,,2", "a,read,x,,0"];
+    assert_says(&judged(&deleted, "linearizable", one_counter()), "valid", "");
+
+    let lost = ["a,write,x,,1", "a,delete,x,,2", "a,write,x,,3", "a,read,x,,0"];
+    assert_says(&judged(&lost, "linearizable", one_counter()), "invalid", "");
+}
+
+#[test]
+fn a_deletion_of_unknown_outcome_leaves_no_doubt_where_another_explains_the_read() {
+    let history = crate::steps::history("1 delete null ?; 2 write 1 1 11; 2 delete null null 12; 2 read null null 0");
+
+    for model in ["linearizable", "read-your-writes"] {
+        let mut request = request(Some(model), 0).request;
+        request.assumptions = one_counter();
+
+        let judged = grudge_checkers::gate::judge(&history, &request).expect("the request fits");
+        assert_eq!(judged.judgement.verdict.name(), "valid", "{model}");
+    }
+}
+
+#[test]
 fn a_write_without_a_value_may_not_repeat_a_version() {
     let rows = ["a,write,x,,5", "a,write,x,,5", "a,read,x,,5"];
     assert_says(&judged(&rows, "monotonic-writes", one_counter()), "invalid", "");
