@@ -38,8 +38,8 @@ pub(crate) fn judge_each_level<Answer>(
     // A linearizable history satisfies all other levels.
     if judged(&mut answer).judgement.verdict != Verdict::Valid {
         for Rung { level, verdict } in ladder.rungs.iter_mut().skip(1) {
-            // Each level reads the history again, however little time it is given.
-            if began.elapsed() >= request.limits.time {
+            // Each level reads the history again. After the deadline, that is worth it only while no level is broken.
+            if began.elapsed() >= request.limits.time && is_invalid(&judged(&mut answer).judgement.verdict) {
                 *verdict = Verdict::Unknown { reason: "no time was left for this level".to_owned() };
                 continue;
             }

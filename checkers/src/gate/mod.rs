@@ -368,7 +368,13 @@ impl Pass {
                 return Some(by_values);
             }
 
-            let diagnosis = keys.diagnose(checker, assumptions, limits);
+            let mut diagnosis = keys.diagnose(checker, assumptions, limits);
+            if let (Verdict::Unknown { .. }, Verdict::Unknown { reason }) =
+                (&diagnosis.verdict, by_values.judgement.verdict)
+            {
+                diagnosis.notes.push(format!("the check by the values alone was not decided: {reason}"));
+            }
+
             name = diagnosis.name();
             judgement =
                 Judgement { notes: diagnosis.notes, ..Judgement::bare(diagnosis.verdict, judgement.operations) };
