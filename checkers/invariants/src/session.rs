@@ -68,13 +68,8 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
 }
 
 fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
-    let mut deletions = Deletions::default();
-
-    // In a history that has only versions, a write without a value is no deletion.
-    let has_only_version = |event: &Event| event.value.is_null() && event.f != "delete";
-    if history.events().iter().filter(|event| Action::of(&event.f).is_some()).all(has_only_version) {
-        return deletions;
-    }
+    let lacks_values = history.events().iter().all(|event| event.value.is_null() || Action::of(&event.f).is_none());
+    let mut deletions = Deletions { lacks_values, ..Deletions::default() };
 
     for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
         deletions.called(operation.invoke, operation.call, || operation.key());
@@ -97,48 +92,67 @@ pub fn deletes(f: &str, argument: &Value) -> bool {
 
 /// What may have emptied each key. Keys are remembered as `K`.
 #[doc(hidden)]
-pub struct Deletions<K>(FxHashMap<K, KeyDeletions>);
+pub struct Deletions<K> {
+    keys: FxHashMap<K, KeyDeletions>,
+    /// True if the history is known to have only versions, so that a write without a value empties nothing.
+    lacks_values: bool,
+}
 
+#[derive(Default)]
 struct KeyDeletions {
-    /// The position of the first call that may have emptied the key.
-    first_call: usize,
-    /// The versions of its writes of `null`. In a history without values, those are all of its writes.
+    /// The position of the first call of `delete`.
+    first_delete: Option<usize>,
+    /// The position of the first call that writes `null`.
+    first_empty_write: Option<usize>,
+    /// The versions of the writes of `null`.
     empty_writes: FxHashSet<i64>,
 }
 
 impl<K> Default for Deletions<K> {
     fn default() -> Self {
-        Deletions(FxHashMap::default())
+        Deletions { keys: FxHashMap::default(), lacks_values: false }
     }
 }
 
 impl<K: Eq + Hash> Deletions<K> {
     /// Takes a call at this position.
     pub fn called(&mut self, call: &Event, at: usize, key: impl FnOnce() -> K) {
-        if deletes(&call.f, &call.value) {
-            self.0.entry(key()).or_insert_with(|| KeyDeletions { first_call: at, empty_writes: FxHashSet::default() });
+        if !deletes(&call.f, &call.value) {
+            return;
         }
+
+        let of_key = self.keys.entry(key()).or_default();
+        let is_delete = Action::of(&call.f) == Some(Action::Delete);
+        let first = if is_delete { &mut of_key.first_delete } else { &mut of_key.first_empty_write };
+        first.get_or_insert(at);
     }
 
     /// Takes the end of a call.
     pub fn ended(&mut self, key: &K, operation: &Operation<'_>) {
         let is_empty_write = operation.f() == "write" && operation.invoke.value.is_null();
-        if is_empty_write && let Some(of_key) = self.0.get_mut(key) {
+        if is_empty_write && let Some(of_key) = self.keys.get_mut(key) {
             of_key.empty_writes.extend(operation.completion.and_then(|completion| completion.version));
         }
     }
 
     /// Returns the number of keys and versions that it remembers.
     pub fn remembers(&self) -> usize {
-        self.0.values().map(|of_key| 1 + of_key.empty_writes.len()).sum()
+        self.keys.values().map(|of_key| 1 + of_key.empty_writes.len()).sum()
     }
 
     /// Returns true if the version of a read of nothing does not show what it has seen. Stores give a deleted key any
-    /// version, such as 0. But a read with the version of a write of `null` has seen that write.
+    /// version, such as 0.
     fn hide_version(&self, key: &K, read: &Operation<'_>, version: Option<i64>) -> bool {
-        let Some(of_key) = self.0.get(key) else { return false };
+        let Some(of_key) = self.keys.get(key) else { return false };
+        let precedes_read = |call: Option<usize>| call.is_some() && call < read.ret;
         let has_seen_write = version.is_some_and(|version| of_key.empty_writes.contains(&version));
-        Some(of_key.first_call) < read.ret && !has_seen_write
+
+        if self.lacks_values {
+            return precedes_read(of_key.first_delete) && !has_seen_write;
+        }
+
+        // A deletion after a write of `null` may have changed nothing, and then the read may still show that write.
+        precedes_read(of_key.first_delete) || (precedes_read(of_key.first_empty_write) && !has_seen_write)
     }
 }
 

@@ -327,7 +327,7 @@ impl<'r, 'h> VersionOrder<'r, 'h> {
                 let is_idle = is_deletion && before == Some(version.value);
 
                 // In a history without values, a write leaves an unknown one.
-                before = Some(version.value).filter(|_| is_deletion || !self.inferred.lacks_values);
+                before = (is_deletion || !self.inferred.lacks_values).then_some(version.value);
                 !is_idle
             });
         }

@@ -290,6 +290,19 @@ fn a_deletion_of_unknown_outcome_leaves_no_doubt_where_another_explains_the_read
 }
 
 #[test]
+fn the_deletion_of_an_emptied_key_may_change_nothing() {
+    let rows = ["a,write,x,1,1", "a,write,x,,2", "a,write,y,1,3", "a,delete,x,,3", "a,read,x,,2"];
+    assert_says(&judged(&rows, "linearizable", one_counter()), "valid", "");
+    assert_says(&judged(&rows, "session", nothing_assumed()), "valid", "");
+}
+
+#[test]
+fn the_deletion_of_another_key_excuses_no_session_without_values() {
+    let rows = ["a,write,x,,1", "a,delete,y,,2", "a,write,x,,3", "a,read,x,,0"];
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
+}
+
+#[test]
 fn a_write_without_a_value_may_not_repeat_a_version() {
     let rows = ["a,write,x,,5", "a,write,x,,5", "a,read,x,,5"];
     assert_says(&judged(&rows, "monotonic-writes", one_counter()), "invalid", "");
