@@ -368,13 +368,7 @@ impl Pass {
                 return Some(by_values);
             }
 
-            let mut diagnosis = keys.diagnose(checker, assumptions, limits);
-            if let (Verdict::Unknown { .. }, Verdict::Unknown { reason }) =
-                (&diagnosis.verdict, by_values.judgement.verdict)
-            {
-                diagnosis.notes.push(format!("the check by the values alone was not decided: {reason}"));
-            }
-
+            let diagnosis = keys.diagnose(checker, assumptions, limits, &by_values.judgement.verdict);
             name = diagnosis.name();
             judgement =
                 Judgement { notes: diagnosis.notes, ..Judgement::bare(diagnosis.verdict, judgement.operations) };

@@ -144,7 +144,7 @@ impl<'g, 'h> RunGate<'g, 'h> {
         let diagnosis = Diagnosis::of(&unversioned, |history| checker.diagnose_assuming(history, assumptions, &limits));
         match diagnosis.verdict {
             Verdict::Invalid { .. } => diagnosis,
-            _ => Diagnosis::unknown(versions::doubt("`versions = \"global\"` in the system file")),
+            _ => Diagnosis::unknown(versions::doubt(&diagnosis.verdict, "`versions = \"global\"` in the system file")),
         }
     }
 }

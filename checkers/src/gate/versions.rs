@@ -22,11 +22,20 @@ use crate::ladder::{Ladder, Level};
 const WITHOUT_VERSIONS: &str = ", and `--without version` goes by the values alone";
 
 /// Returns the reason of a verdict that depends on where the versions come from. `setting` is the way to say that.
-pub(super) fn doubt(setting: &str) -> String {
+pub(super) fn doubt(by_values: &Verdict, setting: &str) -> String {
+    let of_values = describe_values(by_values);
     format!(
-        "the values show no violation, and the versions show one only if all keys share one counter of versions; \
+        "{of_values}, and the versions show one only if all keys share one counter of versions; \
          {setting} says that they do"
     )
+}
+
+/// Describes the result of a check by the values alone that has found no violation.
+fn describe_values(verdict: &Verdict) -> String {
+    match verdict {
+        Verdict::Unknown { reason } => format!("the values alone do not decide it ({reason})"),
+        Verdict::Valid | Verdict::Invalid { .. } => "the values show no violation".to_owned(),
+    }
 }
 
 /// Returns true if a counterexample compares the versions of several keys, and nobody has said that it may.
@@ -83,7 +92,13 @@ impl VersionedKeys {
     }
 
     /// Judges a history whose values alone show no violation.
-    pub(super) fn diagnose(&self, checker: Checker, assumptions: &Assumptions, limits: &Limits) -> Diagnosis {
+    pub(super) fn diagnose(
+        &self,
+        checker: Checker,
+        assumptions: &Assumptions,
+        limits: &Limits,
+        by_values: &Verdict,
+    ) -> Diagnosis {
         let began = Instant::now();
         let diagnose = |checker: Checker, history: &History| {
             let limits = Limits { time: limits.time.saturating_sub(began.elapsed()), ..*limits };
@@ -99,8 +114,9 @@ impl VersionedKeys {
         }
 
         if let Some(flaw) = self.flaw {
+            let of_values = describe_values(by_values);
             return Diagnosis::unknown(format!(
-                "the values show no violation, and {flaw}; `--one-version-counter` says that every write gets a higher \
+                "{of_values}, and {flaw}; `--one-version-counter` says that every write gets a higher \
                  version{WITHOUT_VERSIONS}"
             ));
         }
@@ -113,7 +129,7 @@ impl VersionedKeys {
                 Diagnosis::valid().with_notes(Ladder::uniform(&Verdict::Valid).lines())
             }
             Checker::Level(_) if self.counted.iter().all(is_linearizable) => Diagnosis::valid(),
-            _ => Diagnosis::unknown(doubt("`--one-version-counter`") + WITHOUT_VERSIONS),
+            _ => Diagnosis::unknown(doubt(by_values, "`--one-version-counter`") + WITHOUT_VERSIONS),
         }
     }
 }
