@@ -4,7 +4,7 @@
 //!
 //! - It reports none.
 //! - It has found nothing. Stores give an absent key any version, such as 0. It is believed only if a `write` of `null`
-//!   has the same, and the key has no deletion.
+//!   has the same, and even then the read may have seen a later deletion.
 //! - It has found the initial value, with a version below all others of its key: a history may begin when its keys have
 //!   versions already.
 //!
@@ -208,6 +208,14 @@ impl<'r, 'h> Versions<'r, 'h> {
         // A value with a version below those of all writes comes from none of them.
         let precedes_writes = call.version.is_some() && !self.may_find_absent_key(call, value);
         let writes = of_value.filter(|_| !precedes_writes).map_or(&[][..], |writes| writes.up_to(horizon));
+
+        // A read with the version of a write of `null` has seen that write, or a deletion after it.
+        let is_of_plain_write = |version: &i64| of_value.is_some_and(|writes| writes.of_plain_writes.contains(version));
+        if let Some(oldest) = call.version.filter(is_of_plain_write) {
+            let writes = &writes[writes.partition_point(|write| write.version < oldest)..];
+            return Version::Inferred(Candidates { initial_state: None, writes, horizon });
+        }
+
         let may_be_initial = value == self.record.initial || (precedes_writes && self.lacks_values);
         let initial_state = may_be_initial.then_some(Candidate::INITIAL_STATE);
         Version::Inferred(Candidates { initial_state, writes, horizon })

@@ -297,6 +297,13 @@ fn the_deletion_of_an_emptied_key_may_change_nothing() {
 }
 
 #[test]
+fn a_later_deletion_does_not_hide_that_a_write_of_null_was_seen() {
+    let rows = ["b,write,x,1,1", "b,write,x,,2", "a,read,x,,2", "a,read,x,1,1", "b,delete,x,,3"];
+    assert_says(&judged(&rows, "monotonic-reads", one_counter()), "invalid", "and then read 1");
+    assert_says(&judged(&rows, "sequential", one_counter()), "invalid", "");
+}
+
+#[test]
 fn the_deletion_of_another_key_excuses_no_session_without_values() {
     let rows = ["a,write,x,,1", "a,delete,y,,2", "a,write,x,,3", "a,read,x,,0"];
     assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
