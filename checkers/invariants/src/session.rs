@@ -16,7 +16,7 @@
 //!
 //! Operations by other names (a client that connects to another server) are not judged; the last one before a violation
 //! is shown with it. A successful operation without a version is not judged, unless a read found nothing. Nor is a read
-//! that found nothing in a key that may have been deleted. The check takes n log n.
+//! that found nothing in a key that may have been deleted, unless it has the version of a write. The check takes n log n.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -68,7 +68,7 @@ pub fn diagnose(history: &PairedHistory<'_>) -> Diagnosis {
 }
 
 fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
-    let lacks_values = history.events().iter().all(|event| event.value.is_null() || Action::of(&event.f).is_none());
+    let lacks_values = lacks_values(history, |_, value| value.is_null());
     let mut deletions = Deletions { lacks_values, ..Deletions::default() };
 
     for operation in history.operations().iter().filter(|operation| operation.outcome() != Outcome::Fail) {
@@ -76,6 +76,24 @@ fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
         deletions.ended(&operation.key(), operation);
     }
     deletions
+}
+
+/// Returns true if the values of a history were not recorded: it has a write, but all that is written or read is nothing.
+#[doc(hidden)]
+pub fn lacks_values<'h>(history: &PairedHistory<'h>, is_nothing: impl Fn(&Operation<'h>, &Value) -> bool) -> bool {
+    let has_value = |operation: &Operation<'h>| {
+        let answer = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+        let is_value = |event: &Event| !is_nothing(operation, &event.value);
+
+        match operation.f() {
+            "read" => answer.is_some_and(is_value),
+            "write" | "cas" => is_value(operation.invoke) || answer.is_some_and(is_value),
+            _ => false,
+        }
+    };
+    let may_have_written = |operation: &Operation<'h>| operation.f() == "write" && operation.outcome() != Outcome::Fail;
+
+    !history.operations().iter().any(has_value) && history.operations().iter().any(may_have_written)
 }
 
 /// Returns true if an operation with this name and argument empties its key.
@@ -100,10 +118,8 @@ pub struct Deletions<K> {
 
 #[derive(Default)]
 struct KeyDeletions {
-    /// The position of the first call of `delete`.
-    first_delete: Option<usize>,
-    /// The position of the first call that writes `null`.
-    first_empty_write: Option<usize>,
+    /// The position of the first call that may have emptied the key.
+    first: Option<usize>,
     /// The versions of the writes of `null`.
     empty_writes: FxHashSet<i64>,
 }
@@ -122,9 +138,9 @@ impl<K: Eq + Hash> Deletions<K> {
         }
 
         let of_key = self.keys.entry(key()).or_default();
-        let is_delete = Action::of(&call.f) == Some(Action::Delete);
-        let first = if is_delete { &mut of_key.first_delete } else { &mut of_key.first_empty_write };
-        first.get_or_insert(at);
+        if !self.lacks_values || Action::of(&call.f) == Some(Action::Delete) {
+            of_key.first.get_or_insert(at);
+        }
     }
 
     /// Takes the end of a call.
@@ -140,19 +156,17 @@ impl<K: Eq + Hash> Deletions<K> {
         self.keys.values().map(|of_key| 1 + of_key.empty_writes.len()).sum()
     }
 
-    /// Returns true if the version of a read of nothing does not show what it has seen. Stores give a deleted key any
-    /// version, such as 0.
-    fn hide_version(&self, key: &K, read: &Operation<'_>, version: Option<i64>) -> bool {
-        let Some(of_key) = self.keys.get(key) else { return false };
-        let precedes_read = |call: Option<usize>| call.is_some() && call < read.ret;
-        let has_seen_write = version.is_some_and(|version| of_key.empty_writes.contains(&version));
-
-        if self.lacks_values {
-            return precedes_read(of_key.first_delete) && !has_seen_write;
+    /// Returns the step of a read that has no value, or none if its version does not show what it has seen.
+    fn step_of_empty_read(&self, key: &K, read: &Operation<'_>, version: Option<i64>) -> Option<SessionStep> {
+        let of_key = self.keys.get(key);
+        let is_of_write = |version: &i64| of_key.is_some_and(|of_key| of_key.empty_writes.contains(version));
+        if let Some(version) = version.filter(is_of_write) {
+            return Some(if self.lacks_values { SessionStep::Read(version) } else { SessionStep::ReadNull(version) });
         }
 
-        // A deletion after a write of `null` may have changed nothing, and then the read may still show that write.
-        precedes_read(of_key.first_delete) || (precedes_read(of_key.first_empty_write) && !has_seen_write)
+        // Stores give a deleted key any version, such as 0.
+        let may_be_emptied = of_key.and_then(|of_key| of_key.first).is_some_and(|first| Some(first) < read.ret);
+        (!may_be_emptied).then_some(SessionStep::Read(version.unwrap_or(NOTHING)))
     }
 }
 
@@ -169,6 +183,9 @@ const NOTHING: i64 = i64::MIN;
 pub enum SessionStep {
     /// A read of this version.
     Read(i64),
+    /// A read of the `null` that a write has left with this version. It is not compared with deletions, since those
+    /// may have found the key absent and changed nothing.
+    ReadNull(i64),
     /// A write that got this version.
     Write(i64),
     /// A deletion that got this version. It is not judged itself, since that of an absent key gets no new version.
@@ -182,18 +199,22 @@ impl SessionStep {
     pub fn of<K: Eq + Hash>(operation: &Operation<'_>, key: &K, deletions: &Deletions<K>) -> Option<SessionStep> {
         let completion = operation.completion?;
         match (operation.f(), completion.version) {
-            ("read", version) if completion.value.is_null() && deletions.hide_version(key, operation, version) => None,
+            ("read", version) if completion.value.is_null() => deletions.step_of_empty_read(key, operation, version),
             ("read", Some(version)) => Some(SessionStep::Read(version)),
             ("write", Some(version)) => Some(SessionStep::Write(version)),
             ("delete", Some(version)) => Some(SessionStep::Delete(version)),
-            ("read", None) if completion.value == Value::Null => Some(SessionStep::Read(NOTHING)),
             ("read" | "write", None) => None,
             _ => Some(SessionStep::Other),
         }
     }
 
     pub fn has_version(self) -> bool {
-        matches!(self, SessionStep::Read(version) | SessionStep::Write(version) if version > NOTHING)
+        match self {
+            SessionStep::Read(version) | SessionStep::ReadNull(version) | SessionStep::Write(version) => {
+                version > NOTHING
+            }
+            SessionStep::Delete(_) | SessionStep::Other => false,
+        }
     }
 }
 
@@ -209,7 +230,9 @@ impl<O> SeenVersion<O> {
     /// Returns the version of a step, or gives the operation back if it has none.
     fn of(step: SessionStep, operation: O) -> Result<SeenVersion<O>, O> {
         match step {
-            SessionStep::Read(version) => Ok(SeenVersion { operation, version, is_write: false }),
+            SessionStep::Read(version) | SessionStep::ReadNull(version) => {
+                Ok(SeenVersion { operation, version, is_write: false })
+            }
             SessionStep::Write(version) | SessionStep::Delete(version) => {
                 Ok(SeenVersion { operation, version, is_write: true })
             }
@@ -221,8 +244,10 @@ impl<O> SeenVersion<O> {
 /// The versions that a session has seen. Keys are remembered as `K`, operations as `O`.
 #[doc(hidden)]
 pub struct Session<K, O> {
-    /// The newest version of each key.
+    /// The newest version of each key that it has read or written.
     newest: FxHashMap<K, SeenVersion<O>>,
+    /// Its newest deletion of each key.
+    deleted: FxHashMap<K, SeenVersion<O>>,
     /// The newest version of all keys.
     top: Option<SeenVersion<O>>,
     /// The last operation that may have connected it to another server.
@@ -231,7 +256,7 @@ pub struct Session<K, O> {
 
 impl<K, O> Default for Session<K, O> {
     fn default() -> Self {
-        Session { newest: FxHashMap::default(), top: None, moved: None }
+        Session { newest: FxHashMap::default(), deleted: FxHashMap::default(), top: None, moved: None }
     }
 }
 
@@ -251,7 +276,11 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
         // own key.
         let before = match step {
             SessionStep::Write(version) => self.top.as_ref().filter(|before| version <= before.version)?,
-            SessionStep::Read(version) => self.newest.get(key).filter(|before| version < before.version)?,
+            SessionStep::Read(version) => {
+                let of_key = [self.deleted.get(key), self.newest.get(key)].into_iter().flatten();
+                of_key.max_by_key(|before| before.version).filter(|before| version < before.version)?
+            }
+            SessionStep::ReadNull(version) => self.newest.get(key).filter(|before| version < before.version)?,
             SessionStep::Delete(_) | SessionStep::Other => return None,
         };
 
@@ -280,7 +309,8 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
             self.top = Some(seen.clone());
         }
 
-        let newest = self.newest.entry(key).or_insert_with(|| seen.clone());
+        let of_keys = if matches!(step, SessionStep::Delete(_)) { &mut self.deleted } else { &mut self.newest };
+        let newest = of_keys.entry(key).or_insert_with(|| seen.clone());
         if newest.version < version {
             *newest = seen;
         }
@@ -288,7 +318,7 @@ impl<K: Eq + Hash, O: Clone> Session<K, O> {
 
     /// Returns the number of keys and operations that it remembers.
     pub fn remembers(&self) -> usize {
-        self.newest.len() + usize::from(self.moved.is_some())
+        self.newest.len() + self.deleted.len() + usize::from(self.moved.is_some())
     }
 }
 

@@ -3,7 +3,7 @@
 //! For each key the quiet time begins when its last update has ended, whatever its outcome. Of the reads called after
 //! that, only the last at each node counts, because earlier ones may have come before the node had all updates. Of
 //! overlapping reads any may be the last. If the last reads of two nodes differ, whichever they are, the key has not
-//! converged.
+//! converged. In a history without values, their versions are compared.
 //!
 //! An update of unknown outcome may take effect during the quiet time, and then nodes may legally differ: a difference
 //! counts only between two values of which neither can come from such an update. The check takes O(n log n).
@@ -22,6 +22,20 @@ use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
 enum ReadSite<'h> {
     Node(&'h str),
     Process(Process),
+}
+
+/// What a read has found.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Found {
+    value: Datum,
+    /// The version, if it has to stand for the value.
+    version: Option<i64>,
+}
+
+impl Found {
+    fn by(read: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> Found {
+        Found { value: read.access.leaves(), version: read.version.filter(|_| record.has_unrecorded_value(read)) }
+    }
 }
 
 /// The reads of one key.
@@ -63,8 +77,8 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         compared |= key.reads.len() > 1;
         let last_of = |reads: &Vec<usize>| possibly_last(reads, |at| record.calls[*at].operation).copied().collect();
         let last_reads: Vec<Vec<usize>> = key.reads.values().map(last_of).collect();
-        let value = |at: &usize| record.calls[*at].access.observes();
-        let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| value(at) == value(it)));
+        let found = |at: &usize| Found::by(&record.calls[*at], record);
+        let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| found(at) == found(it)));
         let Some((first, others)) = last_reads.split_first() else { continue };
 
         // The key has converged if one value can be the last at every node.
@@ -74,7 +88,7 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         }
 
         // A node that shows the value of an update of unknown outcome may legally differ from the others.
-        let is_settled = |at: &usize| value(at).is_none_or(|value| !key.pending.contains(&value));
+        let is_settled = |at: &usize| !key.pending.contains(&found(at).value);
         let settled: Vec<&Vec<usize>> = last_reads.iter().filter(|last| last.iter().all(is_settled)).collect();
 
         // Only a few nodes have overlapping reads: mostly the first node differs from another, or none does.

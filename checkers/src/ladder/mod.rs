@@ -52,24 +52,23 @@
 mod as_transactions;
 mod convergence;
 mod guarantees;
+mod level_check;
 mod record;
 mod sequential;
 mod version_order;
 mod versions;
 
 use std::fmt;
-use std::time::Instant;
 
 use grudge_checkers_core::assumptions::Assumptions;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::{Verdict, Witness};
+use grudge_checkers_history::History;
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{Event, History, Operation};
-use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
-use guarantees::GuaranteeVerdicts;
-use record::{RegisterRecord, left_by_deletion};
-use version_order::{OrderMode, VersionResult};
+use grudge_checkers_linearizability::model::RegisterRules;
+use level_check::LevelCheck;
+use record::RegisterRecord;
 
 /// The operations that change no register and read none.
 pub(crate) const PASSED_OVER: &[&str] = &["hop"];
@@ -171,7 +170,7 @@ impl Ladder {
     pub fn of_with(rules: &RegisterRules, history: &History, limits: &Limits) -> Ladder {
         let paired = PairedHistory::new(history).map_err(|error| error.to_string());
         match paired.and_then(|paired| RegisterRecord::read(&paired, rules)) {
-            Ok(record) => Ladder::of_record(rules, history, &record, limits),
+            Ok(record) => LevelCheck::new(rules, history, record).ladder(limits),
             Err(reason) => Ladder::uniform(&Verdict::Unknown { reason }),
         }
     }
@@ -180,30 +179,6 @@ impl Ladder {
     pub(crate) fn uniform(verdict: &Verdict) -> Ladder {
         let rung = |level| Rung { level, verdict: verdict.clone() };
         Ladder { rungs: Level::ALL.into_iter().map(rung).collect() }
-    }
-
-    fn of_record(rules: &RegisterRules, history: &History, record: &RegisterRecord<'_>, limits: &Limits) -> Ladder {
-        let since = Instant::now();
-        let linearizable = linearizable(history, record, rules, limits);
-        if linearizable == Verdict::Valid {
-            // Every level below follows.
-            return Ladder::uniform(&Verdict::Valid);
-        }
-
-        // The guarantees are cheap, and a broken one spares the search for a sequential order.
-        let guarantees = GuaranteeVerdicts::of(record);
-        let sequential = sequential(record, &guarantees, &remaining(limits, since));
-        let follows = sequential == Verdict::Valid;
-        let mut rungs = vec![(Level::Linearizable, linearizable), (Level::Sequential, sequential)];
-
-        for (level, verdict) in guarantees.verdicts {
-            // A sequential order keeps the order of each client, not that among several of a user.
-            let implied = follows && (level != Level::MonotonicPerUser || !record.has_users);
-            rungs.push((level, if implied { Verdict::Valid } else { verdict }));
-        }
-
-        rungs.push((Level::Convergent, convergence::judge(record)));
-        Ladder { rungs: rungs.into_iter().map(|(level, verdict)| Rung { level, verdict }).collect() }
     }
 
     /// Returns the verdict on one level.
@@ -285,8 +260,8 @@ pub fn check(history: &History, level: Level, limits: &Limits) -> Verdict {
 /// Checks one level by its own rule. Stronger levels are checked only if that leaves the verdict unknown.
 #[must_use]
 pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits: &Limits) -> Verdict {
-    let check = |history: &PairedHistory<'_>| match RegisterRecord::read(history, rules) {
-        Ok(record) => Diagnosis::unnamed(check_level(rules, history, &record, level, limits)),
+    let check = |paired: &PairedHistory<'_>| match RegisterRecord::read(paired, rules) {
+        Ok(record) => Diagnosis::unnamed(LevelCheck::new(rules, history, record).level(level, limits)),
         Err(reason) => Diagnosis::unknown(reason),
     };
     Diagnosis::of(history, check).verdict
@@ -294,14 +269,13 @@ pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits
 
 /// Checks all levels.
 pub(crate) fn diagnose(assumptions: &Assumptions, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-    let rules = &assumptions.parameters().registers;
-    let record = match RegisterRecord::read(history, rules) {
-        Ok(record) => record.with_first_values(&assumptions.first_values),
+    let check = match LevelCheck::assuming(assumptions, history) {
+        Ok(check) => check,
         Err(reason) => return Ladder::uniform(&Verdict::Unknown { reason }).diagnosis(),
     };
 
-    let mut ladder = Ladder::of_record(rules, history.history(), &record, limits);
-    if let Some(reason) = doubt_about_values(&record) {
+    let mut ladder = check.ladder(limits);
+    if let Some(reason) = doubt_about_values(&check.record) {
         for rung in ladder.rungs.iter_mut().filter(|rung| rung.verdict == Verdict::Valid) {
             rung.verdict = Verdict::Unknown { reason: reason.clone() };
         }
@@ -327,138 +301,18 @@ pub(crate) fn diagnose_level(
     level: Level,
     limits: &Limits,
 ) -> Diagnosis {
-    let rules = &assumptions.parameters().registers;
-    let record = match RegisterRecord::read(history, rules) {
-        Ok(record) => record.with_first_values(&assumptions.first_values),
+    let check = match LevelCheck::assuming(assumptions, history) {
+        Ok(check) => check,
         Err(reason) => return Diagnosis::unknown(reason),
     };
 
-    match check_level(rules, history, &record, level, limits) {
-        Verdict::Valid => doubt_about_values(&record).map_or_else(Diagnosis::valid, Diagnosis::unknown),
-        Verdict::Invalid { witness } => match guarantees::by_itself(&record, level) {
+    match check.level(level, limits) {
+        Verdict::Valid => doubt_about_values(&check.record).map_or_else(Diagnosis::valid, Diagnosis::unknown),
+        Verdict::Invalid { witness } => match guarantees::by_itself(&check.record, level) {
             None => Diagnosis::invalid(None, witness),
             Some(broken @ Verdict::Invalid { .. }) => Diagnosis::unnamed(broken),
             Some(Verdict::Valid | Verdict::Unknown { .. }) => Diagnosis::invalid(Some(CONFLICT), witness),
         },
         unknown @ Verdict::Unknown { .. } => Diagnosis::unnamed(unknown),
-    }
-}
-
-fn check_level(
-    rules: &RegisterRules,
-    history: &PairedHistory<'_>,
-    record: &RegisterRecord<'_>,
-    level: Level,
-    limits: &Limits,
-) -> Verdict {
-    let since = Instant::now();
-    let verdict = match level {
-        Level::Linearizable => return linearizable(history.history(), record, rules, limits),
-        Level::Sequential => {
-            // A linearization may be found faster.
-            let half = Limits { time: limits.time / 2, ..*limits };
-            sequential(record, &GuaranteeVerdicts::of(record), &half)
-        }
-        Level::Convergent => convergence::judge(record),
-        guarantee => GuaranteeVerdicts::of(record).verdict(guarantee),
-    };
-
-    match verdict {
-        Verdict::Unknown { .. } => {
-            Ladder::of_record(rules, history.history(), record, &remaining(limits, since)).verdict(level).clone()
-        }
-        decided => decided,
-    }
-}
-
-/// Returns the remaining limits.
-fn remaining(limits: &Limits, since: Instant) -> Limits {
-    Limits { time: limits.time.saturating_sub(since.elapsed()), ..*limits }
-}
-
-/// With versions, a linearization has to keep their order, too. If all operations have a place in it, no search is
-/// needed; otherwise a search by values can only show that there is no linearization.
-fn linearizable(history: &History, record: &RegisterRecord<'_>, rules: &RegisterRules, limits: &Limits) -> Verdict {
-    let by_values = || search_by_values(history, rules, limits);
-    if !record.versioned {
-        return by_values();
-    }
-
-    by_versions(record, OrderMode::RealTime, by_values, || GuaranteeVerdicts::of(record).refutation())
-}
-
-fn search_by_values(history: &History, rules: &RegisterRules, limits: &Limits) -> Verdict {
-    let mut checking = registers(rules).begin(limits);
-    for event in &history.events {
-        checking.push(event);
-    }
-    checking.finish(history).verdict
-}
-
-fn sequential(record: &RegisterRecord<'_>, guarantees: &GuaranteeVerdicts, limits: &Limits) -> Verdict {
-    match sequential_without_failed(record, guarantees, limits) {
-        Verdict::Valid if record.has_failed_cas => Verdict::Unknown {
-            reason: "no contradiction found, but what failed compare-and-sets found was not considered".to_owned(),
-        },
-        verdict => verdict,
-    }
-}
-
-fn sequential_without_failed(record: &RegisterRecord<'_>, guarantees: &GuaranteeVerdicts, limits: &Limits) -> Verdict {
-    if record.versioned {
-        return by_versions(
-            record,
-            OrderMode::Session,
-            || sequential::search(record, limits),
-            || guarantees.refutation(),
-        );
-    }
-
-    guarantees.refutation().unwrap_or_else(|| {
-        let since = Instant::now();
-        match sequential::search(record, limits) {
-            open @ Verdict::Unknown { .. } if since.elapsed() < limits.time => {
-                as_transactions::sequential(record, &remaining(limits, since)).unwrap_or(open)
-            }
-            verdict => verdict,
-        }
-    })
-}
-
-/// Decides a level by the versions. If they leave a gap, the values or a session guarantee may still refute it.
-fn by_versions(
-    record: &RegisterRecord<'_>,
-    mode: OrderMode,
-    by_values: impl FnOnce() -> Verdict,
-    by_guarantees: impl FnOnce() -> Option<Verdict>,
-) -> Verdict {
-    match version_order::check_versions(record, mode) {
-        VersionResult::Order => Verdict::Valid,
-        VersionResult::Violation(witness) => Verdict::Invalid { witness },
-
-        // A search by values ignores the versions, so it can refute the level but not prove it.
-        VersionResult::Gap(at) => match by_values() {
-            broken @ Verdict::Invalid { .. } => broken,
-            Verdict::Valid | Verdict::Unknown { .. } => {
-                by_guarantees().unwrap_or_else(|| Verdict::Unknown { reason: record.lack_of_version(at) })
-            }
-        },
-    }
-}
-
-/// Returns a model of compare-and-set registers that ignores other operations.
-fn registers(rules: &RegisterRules) -> Retold<CasRegister> {
-    Retold {
-        name: "cas-register",
-        model: CasRegister { rules: rules.clone() },
-        read: |model, operation, data| match operation.f() {
-            "read" | "write" | "cas" => model.read(operation, data),
-            "delete" => {
-                let value = left_by_deletion(operation, &model.rules).clone();
-                let invoke = Event { f: "write".to_owned(), value, ..operation.invoke.clone() };
-                model.read(&Operation { invoke: &invoke, ..*operation }, data)
-            }
-            _ => Ok(Meaning::Never),
-        },
     }
 }

@@ -3,6 +3,7 @@
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Operation, Outcome, Process};
+use grudge_checkers_invariants::session;
 use grudge_checkers_linearizability::model::{Data, Datum, FailedCas, NullReads, RegisterRules, argument};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
@@ -19,6 +20,13 @@ pub(super) enum RegisterAccess {
 }
 
 impl RegisterAccess {
+    /// Returns the value that the key holds afterwards.
+    pub(super) fn leaves(self) -> Datum {
+        match self {
+            RegisterAccess::Read(value) | RegisterAccess::Write(value) | RegisterAccess::Cas(_, value) => value,
+        }
+    }
+
     pub(super) fn observes(self) -> Option<Datum> {
         match self {
             RegisterAccess::Read(value) | RegisterAccess::Cas(value, _) => Some(value),
@@ -48,6 +56,8 @@ pub(super) struct RegisterCall<'h> {
     /// True if it is known to have happened; otherwise it has no return.
     pub(super) happened: bool,
     pub(super) version: Option<i64>,
+    /// True if its key is absent afterwards: it is a deletion, a write of `null`, or a read that has found nothing.
+    pub(super) is_empty: bool,
 }
 
 impl RegisterCall<'_> {
@@ -80,12 +90,10 @@ pub(super) struct RegisterRecord<'h> {
     pub(super) versioned: bool,
     /// True if a compare-and-set failed that shows something about the value. It is not among the calls.
     pub(super) has_failed_cas: bool,
-    /// True if an update with a value has failed. It is not among the calls.
-    has_failed_value: bool,
+    /// True if the history has versions, but its values were not recorded.
+    lacks_values: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
-    /// For each key, its value while it is absent.
-    nothing: Vec<Datum>,
     pub(super) data: Data,
 }
 
@@ -101,6 +109,22 @@ impl<'h> RegisterRecord<'h> {
     /// # Errors
     /// An operation that cannot be read: which, and what was expected.
     pub(super) fn read(history: &PairedHistory<'h>, rules: &RegisterRules) -> Result<RegisterRecord<'h>, String> {
+        RegisterRecord::read_with_first_values(history, rules, &FxHashMap::default())
+    }
+
+    /// Reads a history in which the gate has replaced the first values of some keys by the initial value.
+    ///
+    /// # Errors
+    /// The same as for [`RegisterRecord::read`].
+    pub(super) fn read_with_first_values(
+        history: &PairedHistory<'h>,
+        rules: &RegisterRules,
+        first_values: &FxHashMap<String, Value>,
+    ) -> Result<RegisterRecord<'h>, String> {
+        let is_null_replaced = |operation: &Operation<'_>| {
+            first_values.get(operation.key().unwrap_or_default()).is_some_and(Value::is_null)
+        };
+
         let mut data = Data::default();
         let initial = data.intern(&rules.initial);
         let null = data.intern(&Value::Null);
@@ -112,9 +136,8 @@ impl<'h> RegisterRecord<'h> {
             has_users: false,
             versioned: false,
             has_failed_cas: false,
-            has_failed_value: false,
+            lacks_values: false,
             initial,
-            nothing: Vec::new(),
             data,
         };
 
@@ -122,7 +145,6 @@ impl<'h> RegisterRecord<'h> {
         let mut sessions: FxHashMap<Process, usize> = FxHashMap::default();
         let mut users: FxHashMap<User<'h>, usize> = FxHashMap::default();
         for &operation in history.operations() {
-            record.has_failed_value |= operation.outcome() == Outcome::Fail && has_value(&operation);
             let Some(access) = record.access(&operation, rules)? else { continue };
             let happened = operation.outcome() == Outcome::Ok;
             let key = *keys.entry(operation.key()).or_insert_with(|| {
@@ -140,36 +162,53 @@ impl<'h> RegisterRecord<'h> {
             let user = *users.entry(user).or_insert(next);
             let version = operation.completion.filter(|_| happened).and_then(|completion| completion.version);
             record.versioned |= version.is_some();
-            record.calls.push(RegisterCall { operation, access, key, session, user, happened, version });
+
+            let nothing = if is_null_replaced(&operation) { initial } else { null };
+            let is_empty = access.leaves() == nothing;
+            record.calls.push(RegisterCall { operation, access, key, session, user, happened, version, is_empty });
         }
 
         record.sessions = sessions.len();
         record.users = users.len();
-        record.nothing = vec![null; record.keys.len()];
+
+        let is_nothing = |operation: &Operation<'_>, value: &Value| {
+            value.is_null() || (*value == rules.initial && is_null_replaced(operation))
+        };
+        record.lacks_values = record.versioned && session::lacks_values(history, is_nothing);
+        if record.lacks_values {
+            record.tell_absence_by_versions();
+        }
         Ok(record)
     }
 
-    /// Notes the keys that were absent at first. With unknown initial values, the gate has replaced their `null`.
-    pub(super) fn with_first_values(mut self, first_values: &FxHashMap<String, Value>) -> Self {
-        for (key, nothing) in self.keys.iter().zip(&mut self.nothing) {
-            if first_values.get(key.unwrap_or_default()).is_some_and(Value::is_null) {
-                *nothing = self.initial;
+    /// Notes the calls after which their key is absent, in a history without values. All of its calls seem to be such.
+    fn tell_absence_by_versions(&mut self) {
+        let mut deleted_keys = FxHashSet::default();
+        let mut written = FxHashSet::default();
+        for call in &self.calls {
+            if call.is_deletion() {
+                deleted_keys.insert(call.key);
+            } else if let (Some(_), Some(version)) = (call.access.produces(), call.version) {
+                written.insert((call.key, version));
             }
         }
-        self
+
+        for call in &mut self.calls {
+            call.is_empty = match (call.access, call.version) {
+                (RegisterAccess::Read(_), None) => true,
+
+                // Stores give a deleted key any version, such as 0.
+                (RegisterAccess::Read(_), Some(version)) => {
+                    deleted_keys.contains(&call.key) && !written.contains(&(call.key, version))
+                }
+                (RegisterAccess::Write(_) | RegisterAccess::Cas(..), _) => call.is_deletion(),
+            };
+        }
     }
 
-    /// Returns true if a call is a read that has found its key absent.
-    pub(super) fn finds_nothing(&self, call: &RegisterCall<'_>) -> bool {
-        call.access == RegisterAccess::Read(self.nothing[call.key])
-    }
-
-    /// Returns true if the history has only versions: it has writes, but no operation has a value.
-    pub(super) fn lacks_values(&self) -> bool {
-        let writes_nothing = |call: &RegisterCall<'_>| call.access == RegisterAccess::Write(self.nothing[call.key]);
-        let has_write = self.calls.iter().any(|call| writes_nothing(call) && !call.is_deletion());
-        let has_value = self.calls.iter().any(|call| !self.finds_nothing(call) && !writes_nothing(call));
-        has_write && !has_value && !self.has_failed_value
+    /// Returns true if a call has written or read a value that the history does not show.
+    pub(super) fn has_unrecorded_value(&self, call: &RegisterCall<'_>) -> bool {
+        self.lacks_values && !call.is_empty
     }
 
     /// Parses the operation on a register. None if it did not happen, or shows nothing.
@@ -226,8 +265,10 @@ impl<'h> RegisterRecord<'h> {
         let RegisterCall { access, operation, version, happened, .. } = call;
         let text = |datum: &Datum| self.data.text(*datum);
         let did = match access {
-            RegisterAccess::Read(_) if self.finds_nothing(call) => "read nothing".to_owned(),
+            RegisterAccess::Read(_) if call.is_empty => "read nothing".to_owned(),
+            RegisterAccess::Read(_) if self.lacks_values => "read a value".to_owned(),
             RegisterAccess::Write(_) if call.is_deletion() => "deleted the value".to_owned(),
+            RegisterAccess::Write(_) if self.lacks_values => "wrote a value".to_owned(),
             RegisterAccess::Read(value) => format!("read {}", text(value)),
             RegisterAccess::Write(value) => format!("wrote {}", text(value)),
             RegisterAccess::Cas(old, new) => format!("replaced {} by {}", text(old), text(new)),
@@ -276,10 +317,6 @@ impl<'h> RegisterRecord<'h> {
         moments.sort_unstable_by_key(|moment| moment.0);
         moments
     }
-}
-
-fn has_value(operation: &Operation<'_>) -> bool {
-    matches!(operation.f(), "write" | "cas") && !argument(operation).is_null()
 }
 
 /// Returns the value that a key has after its deletion: `null`, unless the gate has put the initial value in its place.

@@ -3,19 +3,18 @@
 //! Most calls report their version. That of a read has to be inferred from the writes of its value in three cases:
 //!
 //! - It reports none.
-//! - It has found nothing. Stores give an absent key any version, such as 0. It is believed only if a `write` of `null`
-//!   has the same, and even then the read may have seen a later deletion.
+//! - It has found nothing. Stores give an absent key any version, such as 0. That counts only if a write of `null`
+//!   has the same. The read has then seen that write, or a deletion which follows it with no other write between.
 //! - It has found the initial value, with a version below all others of its key: a history may begin when its keys have
 //!   versions already.
 //!
 //! A value may have been written several times, as `null` is by deletions, so such a read may have several versions.
-//!
-//! In a history without values, all writes seem to write `null` and all reads to find nothing. There a read has found
-//! its key absent if it has no version, or if its key has deletions and no write with that version. Only a deletion or
-//! the initial state explains such a read.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use grudge_checkers_linearizability::model::Datum;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
 
@@ -40,10 +39,6 @@ struct ValueWrites {
     versioned: Vec<VersionedWrite>,
     /// The position of the first call that has reported no version.
     first_unversioned: Option<usize>,
-    /// True if one of them is a deletion.
-    has_deletion: bool,
-    /// The versions of the others.
-    of_plain_writes: FxHashSet<i64>,
 }
 
 impl ValueWrites {
@@ -57,9 +52,11 @@ impl ValueWrites {
         }
     }
 
-    /// Returns the writes with a version, up to the newest that was called before a position.
-    fn up_to(&self, horizon: usize) -> &[VersionedWrite] {
-        &self.versioned[..self.versioned.partition_point(|write| write.earliest_from_here < horizon)]
+    /// Returns the writes whose versions are above `low`, and below `high` if there is one.
+    fn between(&self, low: i64, high: Option<i64>) -> &[VersionedWrite] {
+        let start = self.versioned.partition_point(|write| write.version <= low);
+        let end = self.versioned.partition_point(|write| high.is_none_or(|high| write.version < high));
+        &self.versioned[start..end]
     }
 }
 
@@ -92,21 +89,28 @@ impl Candidate {
 /// The versions in which a key has held the value of a read.
 #[derive(Clone, Copy)]
 pub(super) struct Candidates<'v> {
-    initial_state: Option<Candidate>,
+    /// A version below those of the writes: that of the initial state, or the one that the read has reported.
+    oldest: Option<Candidate>,
     writes: &'v [VersionedWrite],
-    /// Only the writes that were called before this position count, which the last of them was.
+    /// Only the writes that were called before this position count.
     horizon: usize,
 }
 
-impl Candidates<'_> {
+impl<'v> Candidates<'v> {
+    fn new(oldest: Option<Candidate>, writes: &'v [VersionedWrite], horizon: usize) -> Self {
+        // Without the newest writes, which were all called too late, a search for a candidate ends soon.
+        let writes = &writes[..writes.partition_point(|write| write.earliest_from_here < horizon)];
+        Candidates { oldest, writes, horizon }
+    }
+
     fn oldest_from(&self, floor: i64) -> Option<Candidate> {
         let writes = &self.writes[self.writes.partition_point(|write| write.version < floor)..];
         let written = || writes.iter().find(|write| write.called < self.horizon).map(Candidate::of);
-        self.initial_state.filter(|_| floor == NOTHING).or_else(written)
+        self.oldest.filter(|oldest| oldest.version >= floor).or_else(written)
     }
 
     fn newest(&self) -> Option<Candidate> {
-        self.writes.last().map(Candidate::of).or(self.initial_state)
+        self.writes.iter().rfind(|write| write.called < self.horizon).map(Candidate::of).or(self.oldest)
     }
 }
 
@@ -145,20 +149,19 @@ pub(super) struct Versions<'r, 'h> {
     writes: FxHashMap<(usize, Datum), ValueWrites>,
     /// For each key, the lowest version that cannot be that of its initial state.
     lowest_written: Vec<i64>,
-    /// True if the history has only versions, so that `null` does not mean that a key is absent.
-    pub(super) lacks_values: bool,
+    /// The writes of `null` by their key and version, each with the version at which it was overwritten, if it was.
+    null_writes: FxHashMap<(usize, i64), Option<i64>>,
 }
 
 impl<'r, 'h> Versions<'r, 'h> {
     pub(super) fn new(record: &'r RegisterRecord<'h>) -> Self {
         let mut writes: FxHashMap<(usize, Datum), ValueWrites> = FxHashMap::default();
         let mut lowest_written = vec![i64::MAX; record.keys.len()];
-        let lacks_values = record.lacks_values();
 
         for call in &record.calls {
             match (call.access, call.version) {
                 (RegisterAccess::Read(value), version)
-                    if version.is_none() || value == record.initial || record.finds_nothing(call) =>
+                    if version.is_none() || call.is_empty || may_be_initial(record, call) =>
                 {
                     writes.entry((call.key, value)).or_default();
                 }
@@ -170,12 +173,11 @@ impl<'r, 'h> Versions<'r, 'h> {
         for (at, call) in record.calls.iter().enumerate() {
             let Some(value) = call.access.produces() else { continue };
             let Some(of_value) = writes.get_mut(&(call.key, value)) else { continue };
-            of_value.has_deletion |= call.is_deletion();
-            of_value.of_plain_writes.extend(call.version.filter(|_| !call.is_deletion()));
 
             let called = call.operation.call;
             match call.version {
-                Some(_) if lacks_values && !call.is_deletion() => {}
+                // Only a read with the same version can have seen it.
+                Some(_) if record.has_unrecorded_value(call) => {}
                 Some(version) => {
                     of_value.versioned.push(VersionedWrite { version, at, called, earliest_from_here: called })
                 }
@@ -184,57 +186,77 @@ impl<'r, 'h> Versions<'r, 'h> {
         }
 
         writes.values_mut().for_each(ValueWrites::sort);
-        Versions { record, writes, lowest_written, lacks_values }
+        Versions { record, writes, lowest_written, null_writes: null_writes(record) }
+    }
+
+    /// Returns true if some read may have seen a write without a version. Otherwise [`Sources::Versioned`] is the same
+    /// as [`Sources::Earlier`].
+    pub(super) fn has_unversioned_source(&self) -> bool {
+        self.writes.values().any(|writes| writes.first_unversioned.is_some())
+    }
+
+    /// Returns the version that a call has reported, if it has to be that of a write.
+    pub(super) fn believed(&self, at: usize) -> Option<i64> {
+        let call = &self.record.calls[at];
+        let is_write = call.access.produces().is_some();
+        call.version.filter(|version| is_write || (!call.is_empty && *version >= self.lowest_written[call.key]))
     }
 
     /// Returns what is known about the version of a call.
     pub(super) fn of(&self, at: usize, sources: Sources) -> Version<'_> {
-        let call = &self.record.calls[at];
-        let RegisterAccess::Read(value) = call.access else {
-            return call.version.map_or(Version::Unknown, Version::Reported);
-        };
-
-        if let Some(version) = call.version.filter(|version| self.is_of_a_write(call, value, *version)) {
+        if let Some(version) = self.believed(at) {
             return Version::Reported(version);
         }
 
+        let call = &self.record.calls[at];
+        let RegisterAccess::Read(value) = call.access else { return Version::Unknown };
+        let Some(of_value) = self.writes.get(&(call.key, value)) else { return Version::Unknown };
         let horizon = call.ret().filter(|_| sources != Sources::Any).unwrap_or(usize::MAX);
-        let of_value = self.writes.get(&(call.key, value));
-        let first_unversioned = of_value.and_then(|writes| writes.first_unversioned);
-        if sources != Sources::Versioned && first_unversioned.is_some_and(|called| called < horizon) {
+
+        // A read with the version of a write of `null` has seen that write, or a deletion that has left it as it was.
+        if let Some(version) = call.version.filter(|_| call.is_empty)
+            && let Some(&overwritten) = self.null_writes.get(&(call.key, version))
+        {
+            let oldest = Some(Candidate { version, source: None });
+            let writes = of_value.between(version, overwritten);
+            return Version::Inferred(Candidates::new(oldest, writes, horizon));
+        }
+
+        if sources != Sources::Versioned && of_value.first_unversioned.is_some_and(|called| called < horizon) {
             return Version::Unknown;
         }
 
         // A value with a version below those of all writes comes from none of them.
-        let precedes_writes = call.version.is_some() && !self.may_find_absent_key(call, value);
-        let writes = of_value.filter(|_| !precedes_writes).map_or(&[][..], |writes| writes.up_to(horizon));
+        let precedes_writes = call.version.is_some() && !call.is_empty;
+        let writes = if precedes_writes { &[][..] } else { &of_value.versioned };
+        let oldest = may_be_initial(self.record, call).then_some(Candidate::INITIAL_STATE);
+        Version::Inferred(Candidates::new(oldest, writes, horizon))
+    }
+}
 
-        // A read with the version of a write of `null` has seen that write, or a deletion after it.
-        let is_of_plain_write = |version: &i64| of_value.is_some_and(|writes| writes.of_plain_writes.contains(version));
-        if let Some(oldest) = call.version.filter(is_of_plain_write) {
-            let writes = &writes[writes.partition_point(|write| write.version < oldest)..];
-            return Version::Inferred(Candidates { initial_state: None, writes, horizon });
-        }
+/// Returns true if the value of a read may be the one that its key had at first.
+fn may_be_initial(record: &RegisterRecord<'_>, read: &RegisterCall<'_>) -> bool {
+    read.access.leaves() == record.initial || record.has_unrecorded_value(read)
+}
 
-        let may_be_initial = value == self.record.initial || (precedes_writes && self.lacks_values);
-        let initial_state = may_be_initial.then_some(Candidate::INITIAL_STATE);
-        Version::Inferred(Candidates { initial_state, writes, horizon })
+/// Returns the key and version of each write of `null`, with the next version of that key which is not a deletion's.
+fn null_writes(record: &RegisterRecord<'_>) -> FxHashMap<(usize, i64), Option<i64>> {
+    let is_null_write =
+        |call: &&RegisterCall<'_>| call.is_empty && call.access.produces().is_some() && !call.is_deletion();
+    let key_and_version = |call: &RegisterCall<'_>| Some((call.key, call.version?));
+
+    let writes = Vec::from_iter(record.calls.iter().filter(is_null_write).filter_map(key_and_version));
+    if writes.is_empty() {
+        return FxHashMap::default();
     }
 
-    /// Returns true if the version of a read may be one that the store gives to an absent key.
-    fn may_find_absent_key(&self, read: &RegisterCall<'_>, value: Datum) -> bool {
-        let has_deletion = || self.writes.get(&(read.key, value)).is_some_and(|writes| writes.has_deletion);
-        self.record.finds_nothing(read) && (!self.lacks_values || has_deletion())
-    }
+    // A read of a value shows a write, too, whose own answer may have been lost.
+    let changes = record.calls.iter().filter(|call| !call.is_empty || is_null_write(call));
+    let changes = BTreeSet::from_iter(changes.filter_map(key_and_version));
 
-    /// Returns true if the version that a read has reported has to be that of a write.
-    fn is_of_a_write(&self, read: &RegisterCall<'_>, value: Datum, version: i64) -> bool {
-        if self.may_find_absent_key(read, value) {
-            // A deletion after a write of `null` may have changed nothing, and then the read may still show that write.
-            let writes = self.writes.get(&(read.key, value)).filter(|writes| self.lacks_values || !writes.has_deletion);
-            return writes.is_some_and(|writes| writes.of_plain_writes.contains(&version));
-        }
-
-        version >= self.lowest_written[read.key]
-    }
+    let next_change = |(key, version): (usize, i64)| {
+        let later = (Bound::Excluded((key, version)), Bound::Included((key, i64::MAX)));
+        changes.range(later).next().map(|(_, version)| *version)
+    };
+    writes.into_iter().map(|write| (write, next_change(write))).collect()
 }

@@ -32,7 +32,11 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
             },
 
             // A read may have seen a write without a version, but need not have.
-            Verdict::Unknown { .. } if with(Sources::Versioned) == Verdict::Valid => Verdict::Valid,
+            Verdict::Unknown { .. }
+                if versions.has_unversioned_source() && with(Sources::Versioned) == Verdict::Valid =>
+            {
+                Verdict::Valid
+            }
             verdict => verdict,
         };
 

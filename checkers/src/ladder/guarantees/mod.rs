@@ -89,9 +89,9 @@ impl GuaranteeVerdicts {
     }
 
     /// Returns the verdict on one guarantee.
-    pub(super) fn verdict(self, level: Level) -> Verdict {
-        let found = self.verdicts.into_iter().find(|(other, _)| *other == level);
-        found.map_or(Verdict::Valid, |(_, verdict)| verdict)
+    pub(super) fn verdict(&self, level: Level) -> Verdict {
+        let found = self.verdicts.iter().find(|(other, _)| *other == level);
+        found.map_or(Verdict::Valid, |(_, verdict)| verdict.clone())
     }
 
     /// Returns the first violation within the session of one process, as the verdict on a stronger level. A sequential

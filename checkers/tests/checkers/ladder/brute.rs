@@ -41,6 +41,10 @@ fn is_deletion(operation: &Operation<'_>) -> bool {
     operation.f() == "delete"
 }
 
+fn finds_nothing(operation: &Operation<'_>) -> bool {
+    operation.f() == "read" && found(operation).is_some_and(Value::is_null)
+}
+
 fn returned_before(one: &Operation<'_>, other: &Operation<'_>) -> bool {
     happened(one) && one.ret.is_some_and(|ret| ret < other.call)
 }
@@ -171,6 +175,13 @@ impl<'h> Brute<'h> {
         }
 
         if operation.f() == "read" && self.versioned {
+            // Deletions that have found the key absent do not count as its last write.
+            let changes = sequence.order.iter().filter(|write| !sequence.idle.contains(write));
+            let last = changes.map(|&write| &self.operations[write]).rfind(|write| write.key() == operation.key());
+            if self.shows_null_write(operation) && last.and_then(version) != version(operation) {
+                return None;
+            }
+
             match (version(operation), holds) {
                 (Some(_), _) if value.is_null() => {}
                 (Some(version), Some(write)) => drop(next.learnt.insert(write, version)),
@@ -215,13 +226,34 @@ impl<'h> Brute<'h> {
     }
 
     fn possible_versions(&self, operation: &Operation<'_>) -> Vec<Option<Age>> {
-        let read = found(operation).filter(|_| operation.f() == "read" && version(operation).is_none());
-        let Some(value) = read else { return vec![version(operation)] };
+        if self.shows_null_write(operation) {
+            return self.versions_until_next_write(operation);
+        }
+
+        let is_inferred = |value: &&Value| operation.f() == "read" && (version(operation).is_none() || value.is_null());
+        let Some(value) = found(operation).filter(is_inferred) else { return vec![version(operation)] };
 
         let sources = (0..self.operations.len()).filter(|&write| self.is_source(write, operation, value));
         let mut versions: Vec<Option<Age>> = sources.map(|write| version(&self.operations[write])).collect();
         versions.extend(value.is_null().then_some(Some(Age::MIN)));
         if versions.is_empty() { vec![None] } else { versions }
+    }
+
+    /// Returns true for a read of nothing whose version is that of a write of `null`. Any other says nothing.
+    fn shows_null_write(&self, read: &Operation<'_>) -> bool {
+        let null_writes = (0..self.operations.len()).filter(|&write| self.is_source(write, read, &Value::Null));
+        let mut null_writes = null_writes.map(|write| &self.operations[write]).filter(|write| !is_deletion(write));
+        finds_nothing(read) && version(read).is_some() && null_writes.any(|write| version(write) == version(read))
+    }
+
+    /// Returns the version of a read, and those of the deletions that follow it before its key is written again.
+    fn versions_until_next_write(&self, read: &Operation<'_>) -> Vec<Option<Age>> {
+        let later = self.operations.iter().filter(|it| it.key() == read.key() && version(it) > version(read));
+        let (deletions, others): (Vec<_>, Vec<_>) =
+            later.filter(|it| !finds_nothing(it)).partition(|it| is_deletion(it));
+
+        let precedes_others = |deletion: &Option<Age>| others.iter().all(|other| *deletion < version(other));
+        deletions.iter().map(version).filter(precedes_others).chain([version(read)]).collect()
     }
 
     /// `versions` has that of each operation, by the position of its call.

@@ -3,15 +3,16 @@
 mod brute;
 mod random;
 
-use grudge_checkers::history::{History, csv};
+use grudge_checkers::history::{Event, History, Kind, csv};
 use grudge_checkers::ladder::{self, Ladder, Level};
 use grudge_checkers::linearizability::Limits;
 use grudge_checkers::verdict::Verdict;
 use grudge_testing::scaled;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
+use serde_json::Value;
 
-use crate::common::fuzz::number_from_env;
+use crate::common::fuzz::{balanced, number_from_env};
 use brute::Brute;
 
 const CASES: u64 = 10_000;
@@ -119,6 +120,37 @@ fn levels_agree_with_their_definitions() {
     }
 
     assert_eq!(one_sided_level(&tally, cases), None, "one-sided histories prove little: {tally:?}");
+}
+
+/// Returns true if the versions of a history tell all that its values do.
+fn has_telling_versions(history: &History) -> bool {
+    let is_telling = |event: &Event| match (event.f.as_str(), event.value.is_null()) {
+        ("write", true) | ("cas", _) => false,
+        ("read", true) => true,
+        _ => event.kind != Kind::Ok || event.version.is_some(),
+    };
+    history.events.iter().all(is_telling)
+}
+
+#[test]
+fn a_correct_history_is_not_accused_without_its_values() {
+    balanced(20_000, &["valid"], |rng| {
+        let mut history = random::case(rng).history;
+        let brute = Brute::new(&history);
+        if !has_telling_versions(&history) || brute.holds(Level::Sequential) != Some(true) {
+            return "left out";
+        }
+
+        let holding = Vec::from_iter(Level::ALL.into_iter().filter(|level| brute.holds(*level) == Some(true)));
+        let with_values = text(&history);
+        history.events.iter_mut().for_each(|event| event.value = Value::Null);
+
+        let ladder = Ladder::of(&history, &Limits::default());
+        for level in holding {
+            assert_ne!(ladder.verdict(level).name(), "invalid", "{}\n{with_values}{ladder}", level.name());
+        }
+        ladder.verdict(Level::Sequential).name()
+    });
 }
 
 /// Returns the name of a level that held too seldom or was broken too seldom, if there is one.

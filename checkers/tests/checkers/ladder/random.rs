@@ -31,6 +31,15 @@ struct Write {
     value: Value,
 }
 
+/// The version that a store gives to a key which is absent.
+#[derive(Clone, Copy)]
+enum AbsentVersion {
+    None,
+    Zero,
+    /// That of the deletion or the write of `null` which has emptied it.
+    OfLastWrite,
+}
+
 /// Generates a case in which no version belongs to changes of two keys: those would be one transaction.
 pub fn case(rng: &mut ChaCha8Rng) -> Case {
     loop {
@@ -40,6 +49,7 @@ pub fn case(rng: &mut ChaCha8Rng) -> Case {
         }
 
         let changes = case.history.events.iter().filter(|event| !case.idle_deletions.contains(&event.index));
+        let changes = changes.filter(|event| !finds_nothing(event));
         let versions = changes.filter_map(|event| Some((event.version?, event.key.clone()?)));
         let mut of: BTreeMap<i64, String> = BTreeMap::new();
         if versions.into_iter().all(|(version, key)| *of.entry(version).or_insert_with(|| key.clone()) == key) {
@@ -48,14 +58,20 @@ pub fn case(rng: &mut ChaCha8Rng) -> Case {
     }
 }
 
+fn finds_nothing(answer: &Event) -> bool {
+    answer.f == "read" && answer.value.is_null()
+}
+
 /// Returns true for a history that looks as if its values had not been recorded. The reference takes `null` for a value.
 fn has_only_empty_writes(history: &History) -> bool {
     history.events.iter().any(|event| event.f == "write") && history.events.iter().all(|event| event.value.is_null())
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {
-    let unique = rng.random_ratio(2, 3);
-    let versioned = rng.random_ratio(1, 3);
+    let versioned = rng.random_ratio(1, 2);
+    let unique = rng.random_ratio(if versioned { 1 } else { 2 }, 3);
+    let repeated_values = rng.random_range(2..=3);
+    let absent = [AbsentVersion::None, AbsentVersion::Zero, AbsentVersion::OfLastWrite][rng.random_range(0..3)];
     let gaps = versioned && rng.random_ratio(1, 5);
     let users = rng.random_ratio(1, 3);
     let nodes = rng.random_ratio(2, 3);
@@ -81,10 +97,10 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                 next_value += 1;
 
                 // One of the repeated values is `null`, which a write or a deletion leaves.
-                let number = if unique { next_value } else { rng.random_range(0..3) };
+                let number = if unique { next_value } else { rng.random_range(0..repeated_values) };
                 let fresh = if number == 0 { Value::Null } else { json!(number) };
                 let (f, argument) = match rng.random_range(0..5) {
-                    0 | 1 if left >= quiet && fresh.is_null() && rng.random_ratio(3, 4) => ("delete", fresh),
+                    0 | 1 if left >= quiet && fresh.is_null() && rng.random_ratio(1, 2) => ("delete", fresh),
                     0 | 1 if left >= quiet => ("write", fresh),
                     2 if left >= quiet && rng.random_ratio(1, 2) => {
                         ("cas", json!([seen(rng, &log, key, lag).0, fresh]))
@@ -118,6 +134,14 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
                     }
                 }
 
+                if kind == Kind::Ok && f == "read" && value.is_null() {
+                    version = match absent {
+                        AbsentVersion::None => None,
+                        AbsentVersion::Zero => Some(0),
+                        AbsentVersion::OfLastWrite => version,
+                    };
+                }
+
                 if kind == Kind::Ok && f == "delete" && version.is_some_and(|version| is_idle(&log, key, version)) {
                     idle_deletions.push(events.len() as u64);
                 } else if kind == Kind::Ok && matches!(f, "write" | "delete") && rng.random_ratio(lies, 24) {
@@ -142,7 +166,7 @@ fn any_case(rng: &mut ChaCha8Rng) -> Case {
     }
 
     let answers = || events.iter().filter(|event| event.kind == Kind::Ok);
-    let whole = answers().all(|event| event.version.is_some() != (event.f == "read" && event.value.is_null()));
+    let whole = answers().all(|event| event.version.is_some() || finds_nothing(event));
     let left = |event: &Event| if event.f == "cas" { event.value[1].clone() } else { event.value.clone() };
     let states = Vec::from_iter(answers().filter_map(|event| Some((event.version?, left(event)))));
     let is_trusted = states.iter().all(|one| states.iter().all(|other| one.0 != other.0 || one.1 == other.1));
@@ -161,8 +185,7 @@ fn seen(rng: &mut ChaCha8Rng, log: &[Write], key: &str, lag: usize) -> (Value, O
     let known = log.len() - rng.random_range(0..=lag.min(log.len()));
     let last = log[..known].iter().rposition(|write| write.key == key);
 
-    // An absent key has no version, even if its deletion had one.
-    match last.filter(|&at| !log[at].value.is_null()) {
+    match last {
         Some(at) => (log[at].value.clone(), Some(at as i64 + 1)),
         None => (Value::Null, None),
     }

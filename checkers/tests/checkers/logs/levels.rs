@@ -1,5 +1,7 @@
 //! The consistency levels of logs that lack their initial values, or the order of their writes.
 
+use std::time::Duration;
+
 use grudge_checkers::gate::Assumptions;
 
 use super::{assert_says, of_rows, said};
@@ -301,6 +303,44 @@ fn a_later_deletion_does_not_hide_that_a_write_of_null_was_seen() {
     let rows = ["b,write,x,1,1", "b,write,x,,2", "a,read,x,,2", "a,read,x,1,1", "b,delete,x,,3"];
     assert_says(&judged(&rows, "monotonic-reads", one_counter()), "invalid", "and then read 1");
     assert_says(&judged(&rows, "sequential", one_counter()), "invalid", "");
+}
+
+#[test]
+fn a_deletion_does_not_excuse_a_read_of_a_null_that_was_overwritten() {
+    let written_again = ["a,write,x,,1", "a,write,x,7,2", "a,write,x,,3", "a,read,x,,1", "b,delete,x,,4"];
+    let deleted_later = ["a,write,x,,1", "a,write,x,7,2", "a,delete,x,,3", "a,read,x,,1"];
+    let deleted_earlier = ["a,delete,x,,1", "a,write,x,,2", "a,write,x,7,3", "a,read,x,,2"];
+
+    for rows in [&written_again[..], &deleted_later, &deleted_earlier] {
+        assert_says(&judged(rows, "linearizable", one_counter()), "invalid", "");
+        assert_says(&judged(rows, "read-your-writes", one_counter()), "invalid", "and then read nothing");
+        assert_says(&judged(rows, "session", nothing_assumed()), "invalid", "read your writes");
+    }
+}
+
+#[test]
+fn a_read_of_a_written_null_is_not_taken_for_one_of_a_later_write() {
+    let writes = ["a,delete,x,,1", "a,write,x,,2", "a,write,x,7,3", "a,write,x,,4"];
+    let rows = [&writes[..], &["b,read,x,7,3", "b,read,x,,2"]].concat();
+    assert_says(&judged(&rows, "monotonic-reads", one_counter()), "invalid", "and then read nothing");
+}
+
+#[test]
+fn nodes_without_values_have_converged_only_if_their_versions_agree() {
+    let reading = |read| judged(&["a,write,x,,1", "a,write,x,,2", "b,read,x,,2", read], "convergent", one_counter());
+    assert_says(&reading("c,read,x,,2"), "valid", "");
+    assert_says(&reading("c,read,x,,1"), "invalid", "read a value with version 1");
+}
+
+#[test]
+fn the_ladder_of_a_short_history_has_all_its_lines_even_after_the_deadline() {
+    let history = crate::steps::history("1 write 1 1 11; 1 write 2 2 12; 1 read null 1 11");
+    let mut request = request(Some("ladder"), 0).request;
+    request.limits.time = Duration::ZERO;
+
+    let judged = grudge_checkers::gate::judge(&history, &request).expect("the request fits");
+    let notes = judged.judgement.notes.join("\n");
+    assert!(notes.contains("read your writes: broken"), "{notes}");
 }
 
 #[test]
