@@ -32,12 +32,6 @@ struct Found {
     version: Option<i64>,
 }
 
-impl Found {
-    fn by(read: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> Found {
-        Found { value: read.access.leaves(), version: read.version.filter(|_| record.has_unrecorded_value(read)) }
-    }
-}
-
 /// The reads of one key.
 #[derive(Default)]
 struct KeyReads<'h> {
@@ -45,8 +39,19 @@ struct KeyReads<'h> {
     quiet: Option<usize>,
     /// Values of updates that may still take effect.
     pending: FxHashSet<Datum>,
-    /// Reads that were called after that position.
+    /// The lowest version of an update.
+    lowest_written: Option<i64>,
+    /// Reads that were called in the quiet time.
     reads: BTreeMap<ReadSite<'h>, Vec<usize>>,
+}
+
+impl KeyReads<'_> {
+    fn found_by(&self, read: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> Found {
+        // All versions below those of the updates stand for the initial state.
+        let is_written = read.version >= self.lowest_written;
+        let version = read.version.filter(|_| is_written && record.has_unrecorded_value(read));
+        Found { value: read.access.leaves(), version }
+    }
 }
 
 /// Checks that all keys converged that were read at several nodes.
@@ -57,6 +62,7 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
             let key = &mut keys[call.key];
             // A call that never returned has no end, but its client has stopped.
             key.quiet = key.quiet.max(Some(call.operation.ret.unwrap_or(call.operation.call)));
+            key.lowest_written = key.lowest_written.into_iter().chain(call.version).min();
             if !call.happened {
                 key.pending.insert(value);
             }
@@ -77,7 +83,7 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         compared |= key.reads.len() > 1;
         let last_of = |reads: &Vec<usize>| possibly_last(reads, |at| record.calls[*at].operation).copied().collect();
         let last_reads: Vec<Vec<usize>> = key.reads.values().map(last_of).collect();
-        let found = |at: &usize| Found::by(&record.calls[*at], record);
+        let found = |at: &usize| key.found_by(&record.calls[*at], record);
         let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| found(at) == found(it)));
         let Some((first, others)) = last_reads.split_first() else { continue };
 

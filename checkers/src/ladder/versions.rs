@@ -70,6 +70,16 @@ struct VersionedWrite {
     earliest_from_here: usize,
 }
 
+/// A write that has emptied its key, and is not a deletion.
+#[derive(Clone, Copy)]
+pub(super) struct NullWrite {
+    version: i64,
+    /// Its number among the calls.
+    pub(super) at: usize,
+    /// The next version of its key that is not that of a deletion.
+    overwritten: Option<i64>,
+}
+
 /// One version that a call may have.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Candidate {
@@ -149,8 +159,8 @@ pub(super) struct Versions<'r, 'h> {
     writes: FxHashMap<(usize, Datum), ValueWrites>,
     /// For each key, the lowest version that cannot be that of its initial state.
     lowest_written: Vec<i64>,
-    /// The writes of `null` by their key and version, each with the version at which it was overwritten, if it was.
-    null_writes: FxHashMap<(usize, i64), Option<i64>>,
+    /// The writes of `null` by their key and version.
+    null_writes: FxHashMap<(usize, i64), NullWrite>,
 }
 
 impl<'r, 'h> Versions<'r, 'h> {
@@ -202,6 +212,14 @@ impl<'r, 'h> Versions<'r, 'h> {
         call.version.filter(|version| is_write || (!call.is_empty && *version >= self.lowest_written[call.key]))
     }
 
+    /// Returns the write of `null` whose version a read of nothing has reported.
+    pub(super) fn null_write_seen_by(&self, at: usize) -> Option<NullWrite> {
+        let call = &self.record.calls[at];
+        let finds_nothing = call.is_empty && call.access.produces().is_none();
+        let version = call.version.filter(|_| finds_nothing)?;
+        self.null_writes.get(&(call.key, version)).copied()
+    }
+
     /// Returns what is known about the version of a call.
     pub(super) fn of(&self, at: usize, sources: Sources) -> Version<'_> {
         if let Some(version) = self.believed(at) {
@@ -214,10 +232,8 @@ impl<'r, 'h> Versions<'r, 'h> {
         let horizon = call.ret().filter(|_| sources != Sources::Any).unwrap_or(usize::MAX);
 
         // A read with the version of a write of `null` has seen that write, or a deletion that has left it as it was.
-        if let Some(version) = call.version.filter(|_| call.is_empty)
-            && let Some(&overwritten) = self.null_writes.get(&(call.key, version))
-        {
-            let oldest = Some(Candidate { version, source: None });
+        if let Some(NullWrite { version, at: write, overwritten }) = self.null_write_seen_by(at) {
+            let oldest = Some(Candidate { version, source: Some(write) });
             let writes = of_value.between(version, overwritten);
             return Version::Inferred(Candidates::new(oldest, writes, horizon));
         }
@@ -239,24 +255,24 @@ fn may_be_initial(record: &RegisterRecord<'_>, read: &RegisterCall<'_>) -> bool 
     read.access.leaves() == record.initial || record.has_unrecorded_value(read)
 }
 
-/// Returns the key and version of each write of `null`, with the next version of that key which is not a deletion's.
-fn null_writes(record: &RegisterRecord<'_>) -> FxHashMap<(usize, i64), Option<i64>> {
+/// Returns the writes of `null` by their key and version.
+fn null_writes(record: &RegisterRecord<'_>) -> FxHashMap<(usize, i64), NullWrite> {
     let is_null_write =
-        |call: &&RegisterCall<'_>| call.is_empty && call.access.produces().is_some() && !call.is_deletion();
-    let key_and_version = |call: &RegisterCall<'_>| Some((call.key, call.version?));
-
-    let writes = Vec::from_iter(record.calls.iter().filter(is_null_write).filter_map(key_and_version));
-    if writes.is_empty() {
+        |call: &RegisterCall<'_>| call.is_empty && call.access.produces().is_some() && !call.is_deletion();
+    if !record.calls.iter().any(is_null_write) {
         return FxHashMap::default();
     }
 
     // A read of a value shows a write, too, whose own answer may have been lost.
     let changes = record.calls.iter().filter(|call| !call.is_empty || is_null_write(call));
-    let changes = BTreeSet::from_iter(changes.filter_map(key_and_version));
+    let changes = BTreeSet::from_iter(changes.filter_map(|call| Some((call.key, call.version?))));
 
-    let next_change = |(key, version): (usize, i64)| {
-        let later = (Bound::Excluded((key, version)), Bound::Included((key, i64::MAX)));
-        changes.range(later).next().map(|(_, version)| *version)
-    };
-    writes.into_iter().map(|write| (write, next_change(write))).collect()
+    let mut writes = FxHashMap::default();
+    for (at, call) in record.calls.iter().enumerate() {
+        let Some(version) = call.version.filter(|_| is_null_write(call)) else { continue };
+        let later = (Bound::Excluded((call.key, version)), Bound::Included((call.key, i64::MAX)));
+        let overwritten = changes.range(later).next().map(|(_, version)| *version);
+        writes.insert((call.key, version), NullWrite { version, at, overwritten });
+    }
+    writes
 }

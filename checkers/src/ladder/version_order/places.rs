@@ -168,6 +168,10 @@ impl Placer<'_, '_> {
             earlier = choice.and_then(|choice| choice.follows);
         }
 
+        // Without its write, the version of a read of nothing would say nothing.
+        let null_writes = Vec::from_iter(calls.iter().filter_map(|&call| self.inferred.null_write_seen_by(call)));
+        calls.extend(null_writes.iter().map(|write| write.at));
+
         let reason = format!("{}, although {} before that began{more}", record.describe(at), record.describe(by));
         record.witness(reason, calls)
     }
