@@ -135,13 +135,15 @@ fn has_telling_versions(history: &History) -> bool {
 #[test]
 fn a_correct_history_is_not_accused_without_its_values() {
     balanced(20_000, &["valid"], |rng| {
-        let mut history = random::case(rng).history;
+        let random::Case { mut history, complete, .. } = random::case(rng);
         let brute = Brute::new(&history);
         if !has_telling_versions(&history) || brute.holds(Level::Sequential) != Some(true) {
             return "left out";
         }
 
-        let holding = Vec::from_iter(Level::ALL.into_iter().filter(|level| brute.holds(*level) == Some(true)));
+        // Nodes may agree on a value that was written twice, although their versions differ.
+        let levels = Level::ALL.into_iter().filter(|level| complete || *level != Level::Convergent);
+        let holding = Vec::from_iter(levels.filter(|level| brute.holds(*level) == Some(true)));
         let with_values = text(&history);
         history.events.iter_mut().for_each(|event| event.value = Value::Null);
 
