@@ -11,9 +11,6 @@ use super::{Criterion, Judged, Refusal, Request};
 use crate::checker::Checker;
 use crate::ladder::{Ladder, Level, Rung};
 
-/// A history of at most this many operations is read again in a few milliseconds.
-const SHORT_HISTORY: usize = 10_000;
-
 /// Returns the answer for the strongest level that is broken, or else for the strongest that is unknown, with a note
 /// for each level.
 pub(crate) fn judge_each_level<Answer>(
@@ -37,14 +34,12 @@ pub(crate) fn judge_each_level<Answer>(
 
     let mut answer = judge_level(Level::Linearizable)?;
     let mut ladder = Ladder::uniform(&judged(&mut answer).judgement.verdict);
-    let is_long = judged(&mut answer).judgement.operations > SHORT_HISTORY;
 
     // A linearizable history satisfies all other levels.
     if judged(&mut answer).judgement.verdict != Verdict::Valid {
         for Rung { level, verdict } in ladder.rungs.iter_mut().skip(1) {
-            // Each level reads the history again. With a long one, that could take the check so far beyond its deadline
-            // that it is stopped, and loses the violation that it has found.
-            if is_long && began.elapsed() >= request.limits.time && is_invalid(&judged(&mut answer).judgement.verdict) {
+            // Each level reads the history again. After the deadline, that is worth it only while no level is broken.
+            if began.elapsed() >= request.limits.time && is_invalid(&judged(&mut answer).judgement.verdict) {
                 *verdict = Verdict::Unknown { reason: "no time was left for this level".to_owned() };
                 continue;
             }

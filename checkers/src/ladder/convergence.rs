@@ -3,12 +3,15 @@
 //! For each key the quiet time begins when its last update has ended, whatever its outcome. Of the reads called after
 //! that, only the last at each node counts, because earlier ones may have come before the node had all updates. Of
 //! overlapping reads any may be the last. If the last reads of two nodes differ, whichever they are, the key has not
-//! converged. In a history without values, their versions are compared.
+//! converged.
 //!
 //! An update of unknown outcome may take effect during the quiet time, and then nodes may legally differ: a difference
 //! counts only between two values of which neither can come from such an update. The check takes O(n log n).
+//!
+//! In a history without values, reads agree if their versions do. Two versions prove a difference only if each is known
+//! to stand for a certain write, or for none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::{Process, possibly_last};
@@ -24,12 +27,14 @@ enum ReadSite<'h> {
     Process(Process),
 }
 
-/// What a read has found.
+/// What a read has found, by which it is told from other reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Found {
-    value: Datum,
-    /// The version, if it has to stand for the value.
-    version: Option<i64>,
+enum Found {
+    Value(Datum),
+    /// In a history without values, the write with this version.
+    Write(i64),
+    /// In a history without values, an absent key or its initial state.
+    NoWrite,
 }
 
 /// The reads of one key.
@@ -39,18 +44,29 @@ struct KeyReads<'h> {
     quiet: Option<usize>,
     /// Values of updates that may still take effect.
     pending: FxHashSet<Datum>,
-    /// The lowest version of an update.
-    lowest_written: Option<i64>,
+    /// The versions of the writes whose values were not recorded.
+    unrecorded: BTreeSet<i64>,
     /// Reads that were called in the quiet time.
     reads: BTreeMap<ReadSite<'h>, Vec<usize>>,
 }
 
 impl KeyReads<'_> {
-    fn found_by(&self, read: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> Found {
-        // All versions below those of the updates stand for the initial state.
-        let is_written = read.version >= self.lowest_written;
-        let version = read.version.filter(|_| is_written && record.has_unrecorded_value(read));
-        Found { value: read.access.leaves(), version }
+    /// Returns what a read has found, unless that is in doubt, or may come from an update of unknown outcome.
+    fn settled(&self, read: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> Option<Found> {
+        if let Some(version) = read.version.filter(|version| self.unrecorded.contains(version)) {
+            return Some(Found::Write(version));
+        }
+
+        let value = read.access.leaves();
+        if self.pending.contains(&value) {
+            return None;
+        }
+        if !record.lacks_values {
+            return Some(Found::Value(value));
+        }
+
+        let precedes_writes = read.version < self.unrecorded.first().copied();
+        (read.is_empty || precedes_writes).then_some(Found::NoWrite)
     }
 }
 
@@ -62,7 +78,7 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
             let key = &mut keys[call.key];
             // A call that never returned has no end, but its client has stopped.
             key.quiet = key.quiet.max(Some(call.operation.ret.unwrap_or(call.operation.call)));
-            key.lowest_written = key.lowest_written.into_iter().chain(call.version).min();
+            key.unrecorded.extend(call.version.filter(|_| record.has_unrecorded_value(call)));
             if !call.happened {
                 key.pending.insert(value);
             }
@@ -83,18 +99,19 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         compared |= key.reads.len() > 1;
         let last_of = |reads: &Vec<usize>| possibly_last(reads, |at| record.calls[*at].operation).copied().collect();
         let last_reads: Vec<Vec<usize>> = key.reads.values().map(last_of).collect();
-        let found = |at: &usize| key.found_by(&record.calls[*at], record);
-        let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| found(at) == found(it)));
         let Some((first, others)) = last_reads.split_first() else { continue };
 
         // The key has converged if one value can be the last at every node.
-        let in_all = |at: &usize| others.iter().all(|other| agree(&[*at], other));
+        let is_same = |one: &usize, other: &usize| is_same_answer(&record.calls[*one], &record.calls[*other], record);
+        let in_all = |at: &usize| others.iter().all(|other| other.iter().any(|it| is_same(at, it)));
         if first.iter().any(in_all) {
             continue;
         }
 
         // A node that shows the value of an update of unknown outcome may legally differ from the others.
-        let is_settled = |at: &usize| !key.pending.contains(&found(at).value);
+        let found = |at: &usize| key.settled(&record.calls[*at], record);
+        let agree = |one: &[usize], other: &[usize]| one.iter().any(|at| other.iter().any(|it| found(at) == found(it)));
+        let is_settled = |at: &usize| found(at).is_some();
         let settled: Vec<&Vec<usize>> = last_reads.iter().filter(|last| last.iter().all(is_settled)).collect();
 
         // Only a few nodes have overlapping reads: mostly the first node differs from another, or none does.
@@ -115,6 +132,12 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
     }
 
     match (excused, compared) {
+        (Some(at), _) if record.lacks_values => Verdict::Unknown {
+            reason: format!(
+                "{}, and others read another version; without values, it is not certain that they have seen another write",
+                record.describe(at)
+            ),
+        },
         (Some(at), _) => Verdict::Unknown {
             reason: format!(
                 "{}, and others read another value; an update with an unknown outcome, or reads at the same time, may be \
@@ -125,6 +148,10 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
         (None, false) => Verdict::Unknown { reason: "no key was read at two nodes after its last update".to_owned() },
         (None, true) => Verdict::Valid,
     }
+}
+
+fn is_same_answer(one: &RegisterCall<'_>, other: &RegisterCall<'_>, record: &RegisterRecord<'_>) -> bool {
+    if record.lacks_values { one.version == other.version } else { one.access == other.access }
 }
 
 fn site<'h>(call: &RegisterCall<'h>) -> ReadSite<'h> {

@@ -91,7 +91,7 @@ pub(super) struct RegisterRecord<'h> {
     /// True if a compare-and-set failed that shows something about the value. It is not among the calls.
     pub(super) has_failed_cas: bool,
     /// True if the history has versions, but its values were not recorded.
-    lacks_values: bool,
+    pub(super) lacks_values: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
     pub(super) data: Data,

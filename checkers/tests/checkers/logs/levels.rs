@@ -1,7 +1,5 @@
 //! The consistency levels of logs that lack their initial values, or the order of their writes.
 
-use std::time::Duration;
-
 use grudge_checkers::gate::Assumptions;
 
 use super::{assert_says, of_rows, said};
@@ -333,14 +331,13 @@ fn nodes_without_values_have_converged_only_if_their_versions_agree() {
 }
 
 #[test]
-fn the_ladder_of_a_short_history_has_all_its_lines_even_after_the_deadline() {
-    let history = crate::steps::history("1 write 1 1 11; 1 write 2 2 12; 1 read null 1 11");
-    let mut request = request(Some("ladder"), 0).request;
-    request.limits.time = Duration::ZERO;
+fn versions_that_no_write_has_reported_leave_convergence_in_doubt() {
+    let before_the_history = ["a,write,x,,5", "b,read,x,,3", "c,read,x,,"];
+    let of_another_key = ["a,write,x,,1", "b,read,x,,1", "a,write,y,,2", "c,read,x,,2"];
 
-    let judged = grudge_checkers::gate::judge(&history, &request).expect("the request fits");
-    let notes = judged.judgement.notes.join("\n");
-    assert!(notes.contains("read your writes: broken"), "{notes}");
+    for rows in [&before_the_history[..], &of_another_key] {
+        assert_says(&judged(rows, "convergent", one_counter()), "unknown", "another version");
+    }
 }
 
 #[test]
