@@ -83,7 +83,10 @@ fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
 pub fn lacks_values<'h>(history: &PairedHistory<'h>, is_nothing: impl Fn(&Operation<'h>, &Value) -> bool) -> bool {
     let has_value = |operation: &Operation<'h>| {
         let answer = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
-        let is_value = |event: &Event| !is_nothing(operation, &event.value);
+        let is_value = |event: &Event| match (operation.f(), &event.value) {
+            ("cas", Value::Array(pair)) => !pair.iter().all(|value| is_nothing(operation, value)),
+            (_, value) => !is_nothing(operation, value),
+        };
 
         match operation.f() {
             "read" => answer.is_some_and(is_value),
@@ -91,7 +94,8 @@ pub fn lacks_values<'h>(history: &PairedHistory<'h>, is_nothing: impl Fn(&Operat
             _ => false,
         }
     };
-    let may_have_written = |operation: &Operation<'h>| operation.f() == "write" && operation.outcome() != Outcome::Fail;
+    let may_have_written =
+        |operation: &Operation<'h>| matches!(operation.f(), "write" | "cas") && operation.outcome() != Outcome::Fail;
 
     !history.operations().iter().any(has_value) && history.operations().iter().any(may_have_written)
 }

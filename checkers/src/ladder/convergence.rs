@@ -19,6 +19,8 @@ use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashSet;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
+use super::version_order::distrust;
+use super::versions::Versions;
 
 /// The node that served a read, or the process that made it if the node is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,6 +148,9 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
             ),
         },
         (None, false) => Verdict::Unknown { reason: "no key was read at two nodes after its last update".to_owned() },
+
+        // Two nodes with one version may hold different writes.
+        (None, true) if record.lacks_values => distrust(record, &Versions::new(record)).unwrap_or(Verdict::Valid),
         (None, true) => Verdict::Valid,
     }
 }

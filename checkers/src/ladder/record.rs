@@ -268,7 +268,7 @@ impl<'h> RegisterRecord<'h> {
             RegisterAccess::Read(_) if call.is_empty => "read nothing".to_owned(),
             RegisterAccess::Read(_) if self.lacks_values => "read a value".to_owned(),
             RegisterAccess::Write(_) if call.is_deletion() => "deleted the value".to_owned(),
-            RegisterAccess::Write(_) if self.lacks_values => "wrote a value".to_owned(),
+            RegisterAccess::Write(_) | RegisterAccess::Cas(..) if self.lacks_values => "wrote a value".to_owned(),
             RegisterAccess::Read(value) => format!("read {}", text(value)),
             RegisterAccess::Write(value) => format!("wrote {}", text(value)),
             RegisterAccess::Cas(old, new) => format!("replaced {} by {}", text(old), text(new)),

@@ -7,13 +7,13 @@ use grudge_checkers_core::verdict::Verdict;
 use super::{ChainLink, GUARANTEES, Guarantee, SessionOrder, VersionSide};
 use crate::ladder::Level;
 use crate::ladder::record::RegisterRecord;
-use crate::ladder::version_order::contradiction;
+use crate::ladder::version_order::distrust;
 use crate::ladder::versions::{Candidate, NOTHING, Sources, Version, Versions};
 
 /// Returns the verdict on each guarantee.
 pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
     let versions = Versions::new(record);
-    let contradiction = LazyCell::new(|| contradiction(record, &versions));
+    let distrust = LazyCell::new(|| distrust(record, &versions));
 
     let judge = |guarantee: Guarantee| {
         let order = guarantee.session_order(record);
@@ -41,13 +41,10 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
         };
 
         // A stale value may hide behind a version that is not its own.
-        if verdict == Verdict::Valid
-            && let Some(witness) = &*contradiction
-        {
-            let reason = format!("no violation found, but the versions cannot be trusted, since {}", witness.reason);
-            return Verdict::Unknown { reason };
+        match verdict {
+            Verdict::Valid => distrust.clone().unwrap_or(Verdict::Valid),
+            verdict => verdict,
         }
-        verdict
     };
     GUARANTEES.into_iter().map(|guarantee| (guarantee.level, judge(guarantee))).collect()
 }

@@ -23,7 +23,7 @@ mod assignment;
 mod key_versions;
 mod places;
 
-use grudge_checkers_core::verdict::Witness;
+use grudge_checkers_core::verdict::{Verdict, Witness};
 
 use super::record::RegisterRecord;
 use super::versions::{Sources, Versions};
@@ -70,9 +70,11 @@ pub(super) fn check_versions(record: &RegisterRecord<'_>, mode: OrderMode) -> Ve
     }
 }
 
-/// Returns the proof that a version of some key stands for two writes or two values.
-pub(super) fn contradiction(record: &RegisterRecord<'_>, inferred: &Versions<'_, '_>) -> Option<Witness> {
-    KeyVersions::of_each_key(record, inferred).err()
+/// Returns the verdict that replaces `valid` if a version of some key stands for two writes or two values.
+pub(super) fn distrust(record: &RegisterRecord<'_>, inferred: &Versions<'_, '_>) -> Option<Verdict> {
+    let witness = KeyVersions::of_each_key(record, inferred).err()?;
+    let reason = format!("no violation found, but the versions cannot be trusted, since {}", witness.reason);
+    Some(Verdict::Unknown { reason })
 }
 
 /// Returns the first call that has no place, if the others do not contradict each other.

@@ -64,7 +64,9 @@ fn finds_nothing(answer: &Event) -> bool {
 
 /// Returns true for a history that looks as if its values had not been recorded. The reference takes `null` for a value.
 fn has_only_empty_writes(history: &History) -> bool {
-    history.events.iter().any(|event| event.f == "write") && history.events.iter().all(|event| event.value.is_null())
+    let is_write = |event: &Event| matches!(event.f.as_str(), "write" | "cas");
+    let is_empty = |event: &Event| event.value.is_null() || event.value == json!([null, null]);
+    history.events.iter().any(is_write) && history.events.iter().all(is_empty)
 }
 
 fn any_case(rng: &mut ChaCha8Rng) -> Case {

@@ -341,6 +341,20 @@ fn versions_that_no_write_has_reported_leave_convergence_in_doubt() {
 }
 
 #[test]
+fn nodes_without_values_are_not_known_to_agree_if_two_writes_have_their_version() {
+    let rows = ["a,write,x,,1", "b,write,x,,1", "a,read,x,,1", "b,read,x,,1"];
+    assert_says(&judged(&rows, "convergent", one_counter()), "unknown", "two writes have the same version");
+}
+
+#[test]
+fn a_history_without_values_may_have_a_cas() {
+    let updates = ["a,write,x,,1", "a,cas,x,\"[null,null]\",2", "a,delete,x,,3"];
+    let reading = |read| judged(&[&updates[..], &[read]].concat(), "linearizable", one_counter());
+    assert_says(&reading("a,read,x,,0"), "valid", "");
+    assert_says(&reading("a,read,x,,2"), "invalid", "read a value with version 2");
+}
+
+#[test]
 fn the_deletion_of_another_key_excuses_no_session_without_values() {
     let rows = ["a,write,x,,1", "a,delete,y,,2", "a,write,x,,3", "a,read,x,,0"];
     assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
