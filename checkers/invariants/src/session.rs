@@ -149,7 +149,8 @@ impl<K: Eq + Hash> Deletions<K> {
 
     /// Takes the end of a call.
     pub fn ended(&mut self, key: &K, operation: &Operation<'_>) {
-        let is_empty_write = operation.f() == "write" && operation.invoke.value.is_null();
+        let is_empty_write =
+            matches!(operation.f(), "write" | "cas") && deletes(operation.f(), &operation.invoke.value);
         if is_empty_write && let Some(of_key) = self.keys.get_mut(key) {
             of_key.empty_writes.extend(operation.completion.and_then(|completion| completion.version));
         }

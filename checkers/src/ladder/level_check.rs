@@ -84,8 +84,8 @@ impl<'h> LevelCheck<'h> {
         self.guarantees.get_or_init(|| GuaranteeVerdicts::of(&self.record))
     }
 
-    /// With versions, a linearization has to keep their order, too. If all operations have a place in it, no search is
-    /// needed; otherwise a search by values can only show that there is no linearization.
+    /// With versions, a linearization has to keep their order, too. If all operations have a place in it, that decides
+    /// it; otherwise a search by values can only show that there is no linearization.
     fn linearizable(&self, limits: &Limits) -> Verdict {
         let by_values = || {
             let mut checking = registers(&self.rules).begin(limits);
@@ -124,8 +124,13 @@ impl<'h> LevelCheck<'h> {
     }
 
     /// Decides a level by the versions. If they leave a gap, the values or a session guarantee may still refute it.
-    fn by_versions(&self, mode: OrderMode, by_values: impl FnOnce() -> Verdict) -> Verdict {
+    fn by_versions(&self, mode: OrderMode, search: impl FnOnce() -> Verdict) -> Verdict {
+        // Values that were not recorded contradict nothing.
+        let by_values = || if self.record.lacks_values { Verdict::Valid } else { search() };
+
         match version_order::check_versions(&self.record, mode) {
+            // A failed compare-and-set has no version, so only the values can show what it has found.
+            VersionResult::Order if self.record.has_failed_cas && mode == OrderMode::RealTime => by_values(),
             VersionResult::Order => Verdict::Valid,
             VersionResult::Violation(witness) => Verdict::Invalid { witness },
 

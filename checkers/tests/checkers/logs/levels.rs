@@ -1,6 +1,7 @@
 //! The consistency levels of logs that lack their initial values, or the order of their writes.
 
 use grudge_checkers::gate::Assumptions;
+use grudge_checkers::model::FailedCas;
 
 use super::{assert_says, of_rows, said};
 use crate::common::logs::{judge, request};
@@ -352,6 +353,35 @@ fn a_history_without_values_may_have_a_cas() {
     let reading = |read| judged(&[&updates[..], &[read]].concat(), "linearizable", one_counter());
     assert_says(&reading("a,read,x,,0"), "valid", "");
     assert_says(&reading("a,read,x,,2"), "invalid", "read a value with version 2");
+}
+
+#[test]
+fn a_session_without_values_may_not_go_back_to_the_version_of_a_cas() {
+    let rows = ["a,delete,x,,1", "a,cas,x,\"[null,null]\",2", "a,write,x,,3", "b,read,x,,3", "b,read,x,,2"];
+    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "monotonic reads");
+}
+
+/// Checks a write of a value, a `cas` that fails to replace a value, and further rows, with `--failed-cas observe`.
+fn with_failed_cas(written: &str, expected: &str, rows: &str) -> String {
+    let file = format!(
+        "start,end,type,process,f,value,version\n0,1,ok,a,write,{written},1\n2,3,fail,b,cas,\"[{expected},{written}]\",\n{rows}"
+    );
+
+    let mut request = request(Some("linearizable"), 0);
+    request.request.assumptions.failed_cas = FailedCas::FoundAnother;
+    said(&judge(&[&file], &request))
+}
+
+#[test]
+fn a_failed_cas_is_observed_in_a_history_with_versions() {
+    assert_says(&with_failed_cas("1", "2", ""), "valid", "");
+    assert_says(&with_failed_cas("1", "1", ""), "invalid", "");
+}
+
+#[test]
+fn a_failed_cas_without_values_shows_nothing() {
+    assert_says(&with_failed_cas("null", "null", ""), "valid", "");
+    assert_says(&with_failed_cas("null", "null", "4,5,ok,a,write,null,\n"), "unknown", "no certain place");
 }
 
 #[test]
