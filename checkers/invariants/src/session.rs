@@ -94,10 +94,9 @@ pub fn lacks_values<'h>(history: &PairedHistory<'h>, is_nothing: impl Fn(&Operat
             _ => false,
         }
     };
-    let may_have_written =
-        |operation: &Operation<'h>| matches!(operation.f(), "write" | "cas") && operation.outcome() != Outcome::Fail;
+    let is_update = |operation: &Operation<'h>| matches!(operation.f(), "write" | "cas");
 
-    !history.operations().iter().any(has_value) && history.operations().iter().any(may_have_written)
+    !history.operations().iter().any(has_value) && history.operations().iter().any(is_update)
 }
 
 /// Returns true if an operation with this name and argument empties its key.
@@ -149,10 +148,11 @@ impl<K: Eq + Hash> Deletions<K> {
 
     /// Takes the end of a call.
     pub fn ended(&mut self, key: &K, operation: &Operation<'_>) {
-        let is_empty_write =
-            matches!(operation.f(), "write" | "cas") && deletes(operation.f(), &operation.invoke.value);
+        let is_empty_write = operation.f() == "write" && operation.invoke.value.is_null();
+        let answer = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+
         if is_empty_write && let Some(of_key) = self.keys.get_mut(key) {
-            of_key.empty_writes.extend(operation.completion.and_then(|completion| completion.version));
+            of_key.empty_writes.extend(answer.and_then(|answer| answer.version));
         }
     }
 

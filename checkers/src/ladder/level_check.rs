@@ -8,7 +8,7 @@ use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Event, History, Operation};
-use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
+use grudge_checkers_linearizability::model::{CasRegister, FailedCas, Meaning, Model, RegisterRules, Retold};
 
 use super::guarantees::GuaranteeVerdicts;
 use super::record::{RegisterRecord, left_by_deletion};
@@ -26,7 +26,10 @@ pub(super) struct LevelCheck<'h> {
 
 impl<'h> LevelCheck<'h> {
     pub(super) fn new(rules: &RegisterRules, history: &'h History, record: RegisterRecord<'h>) -> Self {
-        LevelCheck { rules: rules.clone(), history, record, guarantees: OnceCell::new() }
+        // A failed compare-and-set shows nothing if the value that it expected was not recorded.
+        let failed_cas = if record.lacks_values { FailedCas::TellsNothing } else { rules.failed_cas };
+        let rules = RegisterRules { failed_cas, ..rules.clone() };
+        LevelCheck { rules, history, record, guarantees: OnceCell::new() }
     }
 
     /// Reads a history that has passed the gate.

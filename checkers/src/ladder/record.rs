@@ -90,7 +90,7 @@ pub(super) struct RegisterRecord<'h> {
     pub(super) versioned: bool,
     /// True if a compare-and-set failed that shows something about the value. It is not among the calls.
     pub(super) has_failed_cas: bool,
-    /// True if the history has versions, but its values were not recorded.
+    /// True if the values of the history were not recorded.
     pub(super) lacks_values: bool,
     /// The initial value of a register.
     pub(super) initial: Datum,
@@ -174,9 +174,10 @@ impl<'h> RegisterRecord<'h> {
         let is_nothing = |operation: &Operation<'_>, value: &Value| {
             value.is_null() || (*value == rules.initial && is_null_replaced(operation))
         };
-        record.lacks_values = record.versioned && session::lacks_values(history, is_nothing);
+        record.lacks_values = session::lacks_values(history, is_nothing);
         if record.lacks_values {
             record.tell_absence_by_versions();
+            record.has_failed_cas = false;
         }
         Ok(record)
     }

@@ -356,9 +356,9 @@ fn a_history_without_values_may_have_a_cas() {
 }
 
 #[test]
-fn a_session_without_values_may_not_go_back_to_the_version_of_a_cas() {
-    let rows = ["a,delete,x,,1", "a,cas,x,\"[null,null]\",2", "a,write,x,,3", "b,read,x,,3", "b,read,x,,2"];
-    assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "monotonic reads");
+fn a_session_does_not_believe_the_version_of_a_cas_that_deletes() {
+    let rows = ["a,write,x,1,1", "a,cas,x,\"[1,null]\",0", "a,read,x,,0"];
+    assert_says(&judged(&rows, "session", nothing_assumed()), "valid", "");
 }
 
 /// Checks a write of a value, a `cas` that fails to replace a value, and further rows, with `--failed-cas observe`.
@@ -382,6 +382,9 @@ fn a_failed_cas_is_observed_in_a_history_with_versions() {
 fn a_failed_cas_without_values_shows_nothing() {
     assert_says(&with_failed_cas("null", "null", ""), "valid", "");
     assert_says(&with_failed_cas("null", "null", "4,5,ok,a,write,null,\n"), "unknown", "no certain place");
+
+    // Versions that begin again are in doubt, so this is checked once more without them.
+    assert_says(&with_failed_cas("null", "null", "4,5,ok,a,delete,,2\n6,7,ok,a,write,null,1\n"), "unknown", "");
 }
 
 #[test]
