@@ -8,7 +8,7 @@ use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::Verdict;
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Event, History, Operation};
-use grudge_checkers_linearizability::model::{CasRegister, FailedCas, Meaning, Model, RegisterRules, Retold};
+use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 
 use super::guarantees::GuaranteeVerdicts;
 use super::record::{RegisterRecord, left_by_deletion};
@@ -26,10 +26,7 @@ pub(super) struct LevelCheck<'h> {
 
 impl<'h> LevelCheck<'h> {
     pub(super) fn new(rules: &RegisterRules, history: &'h History, record: RegisterRecord<'h>) -> Self {
-        // A failed compare-and-set shows nothing if the value that it expected was not recorded.
-        let failed_cas = if record.lacks_values { FailedCas::TellsNothing } else { rules.failed_cas };
-        let rules = RegisterRules { failed_cas, ..rules.clone() };
-        LevelCheck { rules, history, record, guarantees: OnceCell::new() }
+        LevelCheck { rules: rules.clone(), history, record, guarantees: OnceCell::new() }
     }
 
     /// Reads a history that has passed the gate.
@@ -98,7 +95,15 @@ impl<'h> LevelCheck<'h> {
             checking.finish(self.history).verdict
         };
 
-        if self.record.versioned { self.by_versions(OrderMode::RealTime, by_values) } else { by_values() }
+        if self.record.versioned {
+            return self.by_versions(OrderMode::RealTime, by_values);
+        }
+
+        if self.record.lacks_values && self.record.has_failed_cas {
+            let reason = "no operation has a value, so it is not known what a failed compare-and-set has expected";
+            return Verdict::Unknown { reason: reason.to_owned() };
+        }
+        by_values()
     }
 
     fn sequential(&self, limits: &Limits) -> Verdict {

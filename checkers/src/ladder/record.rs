@@ -177,7 +177,6 @@ impl<'h> RegisterRecord<'h> {
         record.lacks_values = session::lacks_values(history, is_nothing);
         if record.lacks_values {
             record.tell_absence_by_versions();
-            record.has_failed_cas = false;
         }
         Ok(record)
     }

@@ -388,6 +388,16 @@ fn a_failed_cas_without_values_shows_nothing() {
 }
 
 #[test]
+fn a_failed_cas_with_neither_values_nor_versions_does_not_make_a_history_valid() {
+    let history = crate::steps::history("1 cas [null,null] !");
+    let mut request = request(Some("linearizable"), 0).request;
+    request.assumptions.failed_cas = FailedCas::FoundAnother;
+
+    let judged = grudge_checkers::gate::judge(&history, &request).expect("the request fits");
+    assert_eq!(judged.judgement.verdict.name(), "unknown");
+}
+
+#[test]
 fn the_deletion_of_another_key_excuses_no_session_without_values() {
     let rows = ["a,write,x,,1", "a,delete,y,,2", "a,write,x,,3", "a,read,x,,0"];
     assert_says(&judged(&rows, "session", nothing_assumed()), "invalid", "read your writes");
