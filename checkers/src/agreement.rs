@@ -133,7 +133,7 @@ impl Readings<'_> {
     fn judge(&self, choices: &[Choice]) -> Option<Judged> {
         let mut reading = self.reading.clone();
         let mut request = LogRequest { finds_skew: false, verifies: false, ..self.request.clone() };
-        request.request.limits.time = request.request.limits.time.saturating_sub(self.began.elapsed());
+        request.request.limits = request.request.limits.remaining(self.began);
 
         for choice in choices {
             match choice {

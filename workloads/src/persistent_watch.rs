@@ -108,13 +108,13 @@ fn wrong_count(history: &PairedHistory<'_>) -> Option<Diagnosis> {
     for write in history.operations().iter().filter(|it| it.f() == "write" && it.outcome() != Outcome::Fail) {
         let writes = keys.entry(write.invoke.value.as_u64()).or_default();
         writes.possible.push(write.invoke.index);
-        writes.acknowledged.extend(write.completion.filter(|end| end.kind == Kind::Ok).map(|end| (end.index, *write)));
+        writes.acknowledged.extend(write.success().map(|end| (end.index, *write)));
     }
     keys.values_mut().for_each(|writes| writes.acknowledged.sort_by_key(|(end, _)| *end));
 
     let mut own_writes: BTreeMap<Process, Operation<'_>> = BTreeMap::new();
     for operation in history.operations() {
-        let Some(end) = operation.completion.filter(|end| end.kind == Kind::Ok) else { continue };
+        let Some(end) = operation.success() else { continue };
         if operation.f() == "write" {
             own_writes.insert(operation.process(), *operation);
         }

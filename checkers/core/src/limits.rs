@@ -1,6 +1,6 @@
 //! What a check may spend.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Time and memory limits of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,6 +11,14 @@ pub struct Limits {
     /// Maximum number of bytes for the configurations that searches hold, of all keys together. The allocator keeps
     /// some freed memory on top: about 15 MB were measured, whatever the limit.
     pub memory: usize,
+}
+
+impl Limits {
+    /// Returns what is left of them for a check that began at this moment.
+    #[must_use]
+    pub fn remaining(&self, began: Instant) -> Limits {
+        Limits { time: self.time.saturating_sub(began.elapsed()), ..*self }
+    }
 }
 
 impl Default for Limits {

@@ -39,6 +39,12 @@ impl<'h> Operation<'h> {
         }
     }
 
+    /// Returns its completion if that is `ok`.
+    #[must_use]
+    pub fn success(&self) -> Option<&'h Event> {
+        self.completion.filter(|event| event.kind == Kind::Ok)
+    }
+
     /// Returns the process that called it.
     #[must_use]
     pub fn process(&self) -> Process {

@@ -10,7 +10,7 @@
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{History, Kind, Operation};
+use grudge_checkers_history::{History, Operation};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
@@ -33,7 +33,7 @@ fn judge(operations: &[Operation<'_>]) -> Result<Diagnosis, String> {
             return Err(format!("{}: expected `generate`, found `{}`", operation.events(), operation.f()));
         }
 
-        let Some(completion) = operation.completion.filter(|completion| completion.kind == Kind::Ok) else { continue };
+        let Some(completion) = operation.success() else { continue };
         let id = Id::new(&completion.value)
             .ok_or_else(|| format!("{}: expected an id as the value, found `null`", operation.events()))?;
         if let Some(first) = given.insert((operation.key(), id), number) {

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{History, Operation, Outcome, by_key};
+use grudge_checkers_history::{History, Operation, by_key};
 use serde_json::Value;
 
 /// Checks that no read is fractured.
@@ -45,7 +45,7 @@ fn first_fractured(operations: &[Operation<'_>]) -> Result<PairReads, String> {
     let mut reads = 0;
     for (key, operations) in by_key(operations.to_vec()) {
         for operation in operations.iter().filter(|operation| operation.f() == "read") {
-            let Some(completion) = operation.completion.filter(|_| operation.outcome() == Outcome::Ok) else {
+            let Some(completion) = operation.success() else {
                 continue;
             };
             let Some([Value::Array(first), Value::Array(second)]) = completion.value.as_array().map(Vec::as_slice)

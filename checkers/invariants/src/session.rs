@@ -82,7 +82,7 @@ fn deletions_of<'h>(history: &PairedHistory<'h>) -> Deletions<Option<&'h str>> {
 #[doc(hidden)]
 pub fn lacks_values<'h>(history: &PairedHistory<'h>, is_nothing: impl Fn(&Operation<'h>, &Value) -> bool) -> bool {
     let has_value = |operation: &Operation<'h>| {
-        let answer = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+        let answer = operation.success();
         let is_value = |event: &Event| match (operation.f(), &event.value) {
             ("cas", Value::Array(pair)) => !pair.iter().all(|value| is_nothing(operation, value)),
             (_, value) => !is_nothing(operation, value),
@@ -149,7 +149,7 @@ impl<K: Eq + Hash> Deletions<K> {
     /// Takes the end of a call.
     pub fn ended(&mut self, key: &K, operation: &Operation<'_>) {
         let is_empty_write = operation.f() == "write" && operation.invoke.value.is_null();
-        let answer = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+        let answer = operation.success();
 
         if is_empty_write && let Some(of_key) = self.keys.get_mut(key) {
             of_key.empty_writes.extend(answer.and_then(|answer| answer.version));

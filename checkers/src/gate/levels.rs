@@ -22,7 +22,7 @@ pub(crate) fn judge_each_level<Answer>(
     let judge_level = |level: Level| {
         let mut of_level = request.clone();
         of_level.criterion = Some(Criterion::Checker(Checker::Level(level)));
-        of_level.limits.time = request.limits.time.saturating_sub(began.elapsed());
+        of_level.limits = request.limits.remaining(began);
 
         // Each level has to leave time for those below it. Not only `sequential` searches: any level does if its own
         // rule leaves it undecided, since a stronger one may imply it.

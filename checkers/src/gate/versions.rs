@@ -101,7 +101,7 @@ impl VersionedKeys {
     ) -> Diagnosis {
         let began = Instant::now();
         let diagnose = |checker: Checker, history: &History| {
-            let limits = Limits { time: limits.time.saturating_sub(began.elapsed()), ..*limits };
+            let limits = limits.remaining(began);
             Diagnosis::of(history, |history: &PairedHistory<'_>| {
                 checker.diagnose_assuming(history, assumptions, &limits)
             })
@@ -144,8 +144,7 @@ fn flaw(operations: &[Operation<'_>]) -> Option<&'static str> {
         None => {}
     }
 
-    let version =
-        |operation: &Operation<'_>| operation.completion.filter(|_| operation.outcome() == Outcome::Ok)?.version;
+    let version = |operation: &Operation<'_>| operation.success()?.version;
     let is_write = |operation: &&Operation<'_>| Action::of(operation.f()).is_some_and(Action::gets_version);
     let first = operations.iter().find_map(version)?;
 

@@ -19,8 +19,6 @@ use grudge_checkers_linearizability::model::Datum;
 use rustc_hash::FxHashSet;
 
 use super::record::{RegisterAccess, RegisterCall, RegisterRecord};
-use super::version_order::distrust;
-use super::versions::Versions;
 
 /// The node that served a read, or the process that made it if the node is unknown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,11 +30,10 @@ enum ReadSite<'h> {
 /// What a read has found, by which it is told from other reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Found {
+    /// In a history without values, this stands for an absent key or its initial state.
     Value(Datum),
     /// In a history without values, the write with this version.
     Write(i64),
-    /// In a history without values, an absent key or its initial state.
-    NoWrite,
 }
 
 /// The reads of one key.
@@ -60,15 +57,9 @@ impl KeyReads<'_> {
         }
 
         let value = read.access.leaves();
-        if self.pending.contains(&value) {
-            return None;
-        }
-        if !record.lacks_values {
-            return Some(Found::Value(value));
-        }
-
         let precedes_writes = read.version < self.unrecorded.first().copied();
-        (read.is_empty || precedes_writes).then_some(Found::NoWrite)
+        let is_in_doubt = record.has_unrecorded_value(read) && !precedes_writes;
+        (!is_in_doubt && !self.pending.contains(&value)).then_some(Found::Value(value))
     }
 }
 
@@ -148,9 +139,6 @@ pub(super) fn judge(record: &RegisterRecord<'_>) -> Verdict {
             ),
         },
         (None, false) => Verdict::Unknown { reason: "no key was read at two nodes after its last update".to_owned() },
-
-        // Two nodes with one version may hold different writes.
-        (None, true) if record.lacks_values => distrust(record, &Versions::new(record)).unwrap_or(Verdict::Valid),
         (None, true) => Verdict::Valid,
     }
 }

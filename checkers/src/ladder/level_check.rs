@@ -3,40 +3,31 @@
 use std::cell::OnceCell;
 use std::time::Instant;
 
-use grudge_checkers_core::assumptions::Assumptions;
 use grudge_checkers_core::limits::Limits;
 use grudge_checkers_core::verdict::Verdict;
-use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Event, History, Operation};
 use grudge_checkers_linearizability::model::{CasRegister, Meaning, Model, RegisterRules, Retold};
 
 use super::guarantees::GuaranteeVerdicts;
 use super::record::{RegisterRecord, left_by_deletion};
 use super::version_order::{self, OrderMode, VersionResult};
+use super::versions::Versions;
 use super::{Ladder, Level, Rung, as_transactions, convergence, sequential};
 
 /// A history whose levels are checked.
-pub(super) struct LevelCheck<'h> {
+pub(super) struct LevelCheck<'r, 'h> {
     rules: RegisterRules,
     history: &'h History,
-    pub(super) record: RegisterRecord<'h>,
+    record: &'r RegisterRecord<'h>,
+    /// Several levels may need these, and a history without versions needs none.
+    versions: OnceCell<Versions<'r, 'h>>,
     /// Several levels may need these, and a linearizable history needs none.
     guarantees: OnceCell<GuaranteeVerdicts>,
 }
 
-impl<'h> LevelCheck<'h> {
-    pub(super) fn new(rules: &RegisterRules, history: &'h History, record: RegisterRecord<'h>) -> Self {
-        LevelCheck { rules: rules.clone(), history, record, guarantees: OnceCell::new() }
-    }
-
-    /// Reads a history that has passed the gate.
-    ///
-    /// # Errors
-    /// An operation that cannot be read: which, and what was expected.
-    pub(super) fn assuming(assumptions: &Assumptions, history: &PairedHistory<'h>) -> Result<Self, String> {
-        let rules = assumptions.parameters().registers;
-        let record = RegisterRecord::read_with_first_values(history, &rules, &assumptions.first_values)?;
-        Ok(LevelCheck::new(&rules, history.history(), record))
+impl<'r, 'h> LevelCheck<'r, 'h> {
+    pub(super) fn new(rules: &RegisterRules, history: &'h History, record: &'r RegisterRecord<'h>) -> Self {
+        LevelCheck { rules: rules.clone(), history, record, versions: OnceCell::new(), guarantees: OnceCell::new() }
     }
 
     /// Checks all levels.
@@ -48,7 +39,7 @@ impl<'h> LevelCheck<'h> {
             return Ladder::uniform(&Verdict::Valid);
         }
 
-        let sequential = self.sequential(&remaining(limits, since));
+        let sequential = self.sequential(&limits.remaining(since));
         let follows = sequential == Verdict::Valid;
         let mut rungs = vec![(Level::Linearizable, linearizable), (Level::Sequential, sequential)];
 
@@ -58,7 +49,7 @@ impl<'h> LevelCheck<'h> {
             rungs.push((*level, if implied { Verdict::Valid } else { verdict.clone() }));
         }
 
-        rungs.push((Level::Convergent, convergence::judge(&self.record)));
+        rungs.push((Level::Convergent, self.convergent()));
         Ladder { rungs: rungs.into_iter().map(|(level, verdict)| Rung { level, verdict }).collect() }
     }
 
@@ -70,18 +61,35 @@ impl<'h> LevelCheck<'h> {
 
             // A linearization may be found faster.
             Level::Sequential => self.sequential(&Limits { time: limits.time / 2, ..*limits }),
-            Level::Convergent => convergence::judge(&self.record),
+            Level::Convergent => self.convergent(),
             guarantee => self.guarantees().verdict(guarantee),
         };
 
         match verdict {
-            Verdict::Unknown { .. } => self.ladder(&remaining(limits, since)).verdict(level).clone(),
+            Verdict::Unknown { .. } => self.ladder(&limits.remaining(since)).verdict(level).clone(),
             decided => decided,
         }
     }
 
+    fn versions(&self) -> &Versions<'r, 'h> {
+        self.versions.get_or_init(|| Versions::new(self.record))
+    }
+
     fn guarantees(&self) -> &GuaranteeVerdicts {
-        self.guarantees.get_or_init(|| GuaranteeVerdicts::of(&self.record))
+        self.guarantees.get_or_init(|| match self.record.versioned {
+            true => GuaranteeVerdicts::by_versions(self.record, self.versions()),
+            false => GuaranteeVerdicts::by_values(self.record),
+        })
+    }
+
+    fn convergent(&self) -> Verdict {
+        match convergence::judge(self.record) {
+            // Without values, two nodes with one version may hold different writes.
+            Verdict::Valid if self.record.lacks_values => {
+                version_order::distrust(self.record, self.versions()).unwrap_or(Verdict::Valid)
+            }
+            verdict => verdict,
+        }
     }
 
     /// With versions, a linearization has to keep their order, too. If all operations have a place in it, that decides
@@ -116,16 +124,16 @@ impl<'h> LevelCheck<'h> {
     }
 
     fn sequential_without_failed(&self, limits: &Limits) -> Verdict {
-        let record = &self.record;
+        let record = self.record;
         if record.versioned {
             return self.by_versions(OrderMode::Session, || sequential::search(record, limits));
         }
 
         // The guarantees are cheap, and a broken one spares the search.
         let since = Instant::now();
-        self.guarantees().refutation().unwrap_or_else(|| match sequential::search(record, &remaining(limits, since)) {
+        self.guarantees().refutation().unwrap_or_else(|| match sequential::search(record, &limits.remaining(since)) {
             open @ Verdict::Unknown { .. } if since.elapsed() < limits.time => {
-                as_transactions::sequential(record, &remaining(limits, since)).unwrap_or(open)
+                as_transactions::sequential(record, &limits.remaining(since)).unwrap_or(open)
             }
             verdict => verdict,
         })
@@ -136,7 +144,7 @@ impl<'h> LevelCheck<'h> {
         // Values that were not recorded contradict nothing.
         let by_values = || if self.record.lacks_values { Verdict::Valid } else { search() };
 
-        match version_order::check_versions(&self.record, mode) {
+        match version_order::check_versions(self.record, self.versions(), mode) {
             // A failed compare-and-set has no version, so only the values can show what it has found.
             VersionResult::Order if self.record.has_failed_cas && mode == OrderMode::RealTime => by_values(),
             VersionResult::Order => Verdict::Valid,
@@ -152,11 +160,6 @@ impl<'h> LevelCheck<'h> {
             },
         }
     }
-}
-
-/// Returns the remaining limits.
-fn remaining(limits: &Limits, since: Instant) -> Limits {
-    Limits { time: limits.time.saturating_sub(since.elapsed()), ..*limits }
 }
 
 /// Returns a model of compare-and-set registers that ignores other operations.

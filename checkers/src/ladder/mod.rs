@@ -170,7 +170,7 @@ impl Ladder {
     pub fn of_with(rules: &RegisterRules, history: &History, limits: &Limits) -> Ladder {
         let paired = PairedHistory::new(history).map_err(|error| error.to_string());
         match paired.and_then(|paired| RegisterRecord::read(&paired, rules)) {
-            Ok(record) => LevelCheck::new(rules, history, record).ladder(limits),
+            Ok(record) => LevelCheck::new(rules, history, &record).ladder(limits),
             Err(reason) => Ladder::uniform(&Verdict::Unknown { reason }),
         }
     }
@@ -261,7 +261,7 @@ pub fn check(history: &History, level: Level, limits: &Limits) -> Verdict {
 #[must_use]
 pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits: &Limits) -> Verdict {
     let check = |paired: &PairedHistory<'_>| match RegisterRecord::read(paired, rules) {
-        Ok(record) => Diagnosis::unnamed(LevelCheck::new(rules, history, record).level(level, limits)),
+        Ok(record) => Diagnosis::unnamed(LevelCheck::new(rules, history, &record).level(level, limits)),
         Err(reason) => Diagnosis::unknown(reason),
     };
     Diagnosis::of(history, check).verdict
@@ -269,13 +269,14 @@ pub fn check_with(rules: &RegisterRules, history: &History, level: Level, limits
 
 /// Checks all levels.
 pub(crate) fn diagnose(assumptions: &Assumptions, history: &PairedHistory<'_>, limits: &Limits) -> Diagnosis {
-    let check = match LevelCheck::assuming(assumptions, history) {
-        Ok(check) => check,
+    let record = match RegisterRecord::assuming(assumptions, history) {
+        Ok(record) => record,
         Err(reason) => return Ladder::uniform(&Verdict::Unknown { reason }).diagnosis(),
     };
 
+    let check = LevelCheck::new(&assumptions.parameters().registers, history.history(), &record);
     let mut ladder = check.ladder(limits);
-    if let Some(reason) = doubt_about_values(&check.record) {
+    if let Some(reason) = doubt_about_values(&record) {
         for rung in ladder.rungs.iter_mut().filter(|rung| rung.verdict == Verdict::Valid) {
             rung.verdict = Verdict::Unknown { reason: reason.clone() };
         }
@@ -301,14 +302,15 @@ pub(crate) fn diagnose_level(
     level: Level,
     limits: &Limits,
 ) -> Diagnosis {
-    let check = match LevelCheck::assuming(assumptions, history) {
-        Ok(check) => check,
+    let record = match RegisterRecord::assuming(assumptions, history) {
+        Ok(record) => record,
         Err(reason) => return Diagnosis::unknown(reason),
     };
 
+    let check = LevelCheck::new(&assumptions.parameters().registers, history.history(), &record);
     match check.level(level, limits) {
-        Verdict::Valid => doubt_about_values(&check.record).map_or_else(Diagnosis::valid, Diagnosis::unknown),
-        Verdict::Invalid { witness } => match guarantees::by_itself(&check.record, level) {
+        Verdict::Valid => doubt_about_values(&record).map_or_else(Diagnosis::valid, Diagnosis::unknown),
+        Verdict::Invalid { witness } => match guarantees::by_itself(&record, level) {
             None => Diagnosis::invalid(None, witness),
             Some(broken @ Verdict::Invalid { .. }) => Diagnosis::unnamed(broken),
             Some(Verdict::Valid | Verdict::Unknown { .. }) => Diagnosis::invalid(Some(CONFLICT), witness),

@@ -1,5 +1,6 @@
 //! The history in the form that all levels use: the operations on registers that happened or may have.
 
+use grudge_checkers_core::assumptions::Assumptions;
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::paired::PairedHistory;
 use grudge_checkers_history::{Operation, Outcome, Process};
@@ -112,11 +113,19 @@ impl<'h> RegisterRecord<'h> {
         RegisterRecord::read_with_first_values(history, rules, &FxHashMap::default())
     }
 
-    /// Reads a history in which the gate has replaced the first values of some keys by the initial value.
+    /// Reads a history that has passed the gate, which may have replaced the first values of some keys by the initial
+    /// value.
     ///
     /// # Errors
     /// The same as for [`RegisterRecord::read`].
-    pub(super) fn read_with_first_values(
+    pub(super) fn assuming(
+        assumptions: &Assumptions,
+        history: &PairedHistory<'h>,
+    ) -> Result<RegisterRecord<'h>, String> {
+        RegisterRecord::read_with_first_values(history, &assumptions.parameters().registers, &assumptions.first_values)
+    }
+
+    fn read_with_first_values(
         history: &PairedHistory<'h>,
         rules: &RegisterRules,
         first_values: &FxHashMap<String, Value>,
@@ -160,7 +169,7 @@ impl<'h> RegisterRecord<'h> {
             let next = users.len();
             let user = named.map_or(User::Process(operation.session()), User::Named);
             let user = *users.entry(user).or_insert(next);
-            let version = operation.completion.filter(|_| happened).and_then(|completion| completion.version);
+            let version = operation.success().and_then(|completion| completion.version);
             record.versioned |= version.is_some();
 
             let nothing = if is_null_replaced(&operation) { initial } else { null };

@@ -63,7 +63,7 @@ pub(super) fn echoes() -> Check {
         let has_faults = history.events().iter().any(|event| event.process == Process::Nemesis);
         let violation = history.operations().iter().find_map(|echo| {
             let sent = &echo.invoke.value;
-            let (anomaly, answer) = match echo.completion.filter(|_| echo.outcome() == Outcome::Ok) {
+            let (anomaly, answer) = match echo.success() {
                 Some(answer) if answer.value != *sent => ("wrong echo", format!("got {} back", answer.value)),
                 None if MalformedReply::parse(error(echo)).is_some() => return None,
                 None if !has_faults => ("no echo", format!("ended with `{}`", error(echo))),

@@ -215,7 +215,7 @@ impl<'h> KeyAudit<'_, 'h> {
 
         // A transaction that writes proves no loss, but it does prove that the write was still there.
         let shows = |operation: &&Operation<'h>| {
-            let end = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+            let end = operation.success();
             let found = end.map(|end| shape.reads(operation.f(), operation.key(), &end.value)).unwrap_or_default();
             found.iter().any(|found| found.key == *self.key && found.values.contains(write.value))
         };

@@ -7,7 +7,7 @@ pub use grudge_checkers_core::assumptions::VersionScope;
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::Witness;
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{Action, Operation, Outcome};
+use grudge_checkers_history::{Action, Operation};
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
@@ -26,7 +26,7 @@ struct Versioned<'h> {
 #[must_use]
 pub fn versions(scope: VersionScope, history: &PairedHistory<'_>) -> Option<Diagnosis> {
     let versioned = history.operations().iter().filter_map(|operation| {
-        let version = operation.completion.filter(|_| operation.outcome() == Outcome::Ok)?.version?;
+        let version = operation.success()?.version?;
         let scope = operation.key().filter(|_| scope == VersionScope::PerKey);
         Some(Versioned { operation: *operation, version, scope })
     });

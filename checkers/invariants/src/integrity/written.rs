@@ -36,7 +36,7 @@ pub fn written_values(shape: Shape, history: &PairedHistory<'_>) -> Diagnosis {
 
     let mut has_reads = false;
     for read in history.operations() {
-        let Some(end) = read.completion.filter(|_| read.outcome() == Outcome::Ok) else { continue };
+        let Some(end) = read.success() else { continue };
         let found =
             if shape == Shape::Logs { polled(&end.value) } else { shape.reads(read.f(), read.key(), &end.value) };
         for Found { key, values } in found {

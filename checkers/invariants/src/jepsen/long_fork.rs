@@ -29,7 +29,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
     let mut written = BTreeMap::new();
     let mut groups: BTreeMap<Vec<String>, Vec<SnapshotRead<'h>>> = BTreeMap::new();
     for operation in operations {
-        let event = operation.completion.filter(|_| operation.outcome() == Outcome::Ok).unwrap_or(operation.invoke);
+        let event = operation.success().unwrap_or(operation.invoke);
         let steps = steps(operation, &event.value)?;
         match steps.as_slice() {
             [("w", key, value)] => {

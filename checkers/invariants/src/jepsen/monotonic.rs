@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use grudge_checkers_core::diagnosis::ViolationName;
 use grudge_checkers_core::profile::Profile;
-use grudge_checkers_history::{Operation, Outcome, by_number};
+use grudge_checkers_history::{Operation, by_number};
 
 use super::snapshots::{self, Sighting};
 use super::{WorkloadResult, WorkloadViolation, malformed, unexpected};
@@ -32,7 +32,7 @@ pub(super) fn judge<'h>(operations: &[Operation<'h>]) -> Result<WorkloadResult<'
             return Err(unexpected(operation, "`increment` or `read`"));
         }
 
-        let Some(end) = operation.completion.filter(|_| operation.outcome() == Outcome::Ok) else { continue };
+        let Some(end) = operation.success() else { continue };
         let values = end.value.as_object().and_then(|values| {
             values.iter().map(|(counter, value)| Some((counter.as_str(), value.as_i64()?))).collect()
         });

@@ -19,7 +19,7 @@ pub(super) fn argument<'h, T: Deserialize<'h>>(operation: &Operation<'h>) -> Res
 
 /// Parses the value of an operation's completion; none unless it has succeeded.
 pub(super) fn answer<'h, T: Deserialize<'h>>(operation: &Operation<'h>) -> Result<Option<T>, String> {
-    operation.completion.filter(|_| succeeded(operation)).map(parse).transpose()
+    operation.success().map(parse).transpose()
 }
 
 fn parse<'h, T: Deserialize<'h>>(event: &'h Event) -> Result<T, String> {

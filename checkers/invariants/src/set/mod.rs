@@ -31,7 +31,7 @@ pub use eventual::{converged, diagnose_converged};
 use grudge_checkers_core::diagnosis::Diagnosis;
 use grudge_checkers_core::verdict::{Verdict, Witness};
 use grudge_checkers_history::paired::PairedHistory;
-use grudge_checkers_history::{History, Operation, Outcome};
+use grudge_checkers_history::{History, Operation};
 use report::SetAnalysis;
 pub use report::{Counts, Report};
 use rustc_hash::FxHashSet;
@@ -134,7 +134,7 @@ pub fn stable_latencies(history: &PairedHistory<'_>) -> Vec<std::time::Duration>
 
 /// Finds an element that a read shows twice.
 fn duplicate(read: &Operation<'_>, may_repeat: impl Fn(&serde_json::Value) -> bool) -> Option<Witness> {
-    let completion = read.completion.filter(|_| !is_addition(read.f()) && read.outcome() == Outcome::Ok)?;
+    let completion = read.success().filter(|_| !is_addition(read.f()))?;
     let mut seen = FxHashSet::default();
     let element = completion.value.as_array()?.iter().find(|element| !seen.insert(*element) && !may_repeat(element))?;
     Some(Witness::of(read.key(), format!("duplicate: the read of {} shows {element} twice", read.events()), [*read]))

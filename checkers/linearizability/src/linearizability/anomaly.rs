@@ -104,7 +104,7 @@ struct Success<'h> {
 
 impl<'h> Success<'h> {
     fn of(call: &Operation<'h>) -> Option<Success<'h>> {
-        Some(Success { start: call.invoke.index, end: call.completion.filter(|_| call.outcome() == Outcome::Ok)? })
+        Some(Success { start: call.invoke.index, end: call.success()? })
     }
 
     /// Returns the value that it has found in the register.

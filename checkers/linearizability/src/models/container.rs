@@ -93,7 +93,7 @@ impl ContainerSpec {
         let mut item =
             |value: &Value| Ok::<Item, String>(Item { priority: priority(value)?, value: data.intern(value) });
         let f = operation.f();
-        let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+        let completion = operation.success();
 
         if f == *put {
             let value = argument(operation);

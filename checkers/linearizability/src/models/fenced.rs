@@ -12,7 +12,7 @@
 //!
 //! A `release` that names no token is not checked, since it does not say whose lock it has freed.
 
-use grudge_checkers_history::{Action, Event, Operation, Outcome};
+use grudge_checkers_history::{Action, Event, Operation};
 use serde_json::Value;
 
 use super::{Data, Datum, Forced, Meaning, Model, Needs, Story, unknown_f};
@@ -85,7 +85,7 @@ impl Model for FencedMutex {
             f => return Err(unknown_f(f, "`acquire`, `prove` or `release`")),
         };
 
-        let Some(completion) = operation.completion.filter(|_| operation.outcome() == Outcome::Ok) else {
+        let Some(completion) = operation.success() else {
             return Ok(Meaning::Never);
         };
 

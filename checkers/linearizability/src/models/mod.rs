@@ -29,7 +29,7 @@ pub use datum::{Data, Datum};
 pub use external::{CallContext, PossibleSteps, Question, Steps, Told, ToldRules};
 pub use fenced::{FencedMutex, FencedOp, FencedState};
 pub use grudge_checkers_core::parameters::{FailedCas, NullReads, RegisterRules};
-use grudge_checkers_history::{Operation, Outcome};
+use grudge_checkers_history::Operation;
 pub use kv::{Kv, KvOp, Text};
 pub use lock::{Holders, Lock, LockOp, Share};
 pub use mutex::{Mutex, MutexOp};
@@ -242,8 +242,7 @@ pub struct Forced {
 /// Returns the argument of an operation. If the call has none, that of the completion, as in Knossos.
 #[doc(hidden)]
 pub fn argument<'h>(operation: &Operation<'h>) -> &'h Value {
-    let result =
-        operation.completion.filter(|_| operation.outcome() == Outcome::Ok).map(|completion| &completion.value);
+    let result = operation.success().map(|completion| &completion.value);
     let argument = &operation.invoke.value;
     if argument.is_null() { result.unwrap_or(argument) } else { argument }
 }

@@ -11,7 +11,7 @@ fn value<'o>(operation: &Operation<'o>, put: &str) -> Option<&'o Value> {
     if operation.f() == put {
         return Some(argument(operation));
     }
-    let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+    let completion = operation.success();
     completion.map(|completion| &completion.value).filter(|value| !value.is_null())
 }
 
@@ -60,7 +60,7 @@ macro_rules! replay_container {
                 }
 
                 let taken = next_index(self.family(), contents).map_or(Value::Null, |at| contents.remove(at));
-                let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+                let completion = operation.success();
                 completion.is_none_or(|completion| completion.value == taken)
             }
 
@@ -144,7 +144,7 @@ fn result(operation: &Operation<'_>) -> Option<bool> {
     if matches!(operation.f(), ADD_ANYWAY | REMOVE_ANYWAY) {
         return None;
     }
-    let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok)?;
+    let completion = operation.success()?;
     let echo = operation.f() != "contains" && completion.value == operation.invoke.value;
     completion.value.as_bool().filter(|_| !echo)
 }

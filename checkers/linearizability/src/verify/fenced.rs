@@ -50,7 +50,7 @@ impl Replay for FencedMutex {
 
 /// Returns the token that an `acquire` has returned or another operation has taken, or else the one in its other event.
 fn token_of(operation: &Operation<'_>) -> Option<i64> {
-    let completion = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+    let completion = operation.success();
     let returned = completion.and_then(|completion| completion.value.as_i64());
     let taken = operation.invoke.value.as_i64();
     if operation.f() == "acquire" { returned.or(taken) } else { taken.or(returned) }

@@ -11,9 +11,8 @@ use crate::ladder::version_order::distrust;
 use crate::ladder::versions::{Candidate, NOTHING, Sources, Version, Versions};
 
 /// Returns the verdict on each guarantee.
-pub(super) fn judge(record: &RegisterRecord<'_>) -> Vec<(Level, Verdict)> {
-    let versions = Versions::new(record);
-    let distrust = LazyCell::new(|| distrust(record, &versions));
+pub(super) fn judge(record: &RegisterRecord<'_>, versions: &Versions<'_, '_>) -> Vec<(Level, Verdict)> {
+    let distrust = LazyCell::new(|| distrust(record, versions));
 
     let judge = |guarantee: Guarantee| {
         let order = guarantee.session_order(record);

@@ -27,6 +27,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Level;
 use super::record::{CallEvent, RegisterAccess, RegisterCall, RegisterRecord};
+use super::versions::Versions;
 
 /// The verdicts, in the order of the levels.
 pub(super) struct GuaranteeVerdicts {
@@ -82,10 +83,12 @@ const GUARANTEES: [Guarantee; 5] = {
 };
 
 impl GuaranteeVerdicts {
-    pub(super) fn of(record: &RegisterRecord<'_>) -> GuaranteeVerdicts {
-        let verdicts =
-            if record.versioned { by_versions::judge(record) } else { ValueOrder::new(record).judge(&GUARANTEES) };
-        GuaranteeVerdicts { verdicts }
+    pub(super) fn by_versions(record: &RegisterRecord<'_>, versions: &Versions<'_, '_>) -> GuaranteeVerdicts {
+        GuaranteeVerdicts { verdicts: by_versions::judge(record, versions) }
+    }
+
+    pub(super) fn by_values(record: &RegisterRecord<'_>) -> GuaranteeVerdicts {
+        GuaranteeVerdicts { verdicts: ValueOrder::new(record).judge(&GUARANTEES) }
     }
 
     /// Returns the verdict on one guarantee.

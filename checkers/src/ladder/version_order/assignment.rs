@@ -22,13 +22,15 @@ impl Assignment {
     /// Adds the versions that other calls show to those that were reported.
     ///
     /// # Errors
-    /// The proof that no write fits a version, or that a compare-and-set did not find its value.
+    /// The proof that a version stands for two writes or two values, that no write fits it, or that a compare-and-set
+    /// did not find its value.
     pub(super) fn new(
         record: &RegisterRecord<'_>,
         inferred: &Versions<'_, '_>,
         sources: Sources,
-        keys: Vec<KeyVersions>,
     ) -> Result<Assignment, Witness> {
+        let keys = KeyVersions::of_each_key(record, inferred)?;
+
         let mut writers: FxHashMap<(usize, Datum), Vec<usize>> = FxHashMap::default();
         for (at, call) in record.calls.iter().enumerate() {
             let Some(value) = call.access.produces() else { continue };
@@ -36,13 +38,11 @@ impl Assignment {
         }
 
         let of = (0..record.calls.len()).map(|at| inferred.of(at, sources).certain()).collect();
-        let mut assigner = Assigner { record, writers, keys, of, gap: None };
+        let mut assigner = Assigner { record, writers, assigned: Assignment { keys, of, gap: None } };
         assigner.find_lost_writes()?;
         assigner.find_sources(inferred, sources);
         assigner.check_compared()?;
-
-        let Assigner { keys, of, gap, .. } = assigner;
-        Ok(Assignment { keys, of, gap })
+        Ok(assigner.assigned)
     }
 }
 
@@ -51,16 +51,14 @@ struct Assigner<'r, 'h> {
     record: &'r RegisterRecord<'h>,
     /// The writes of each value of a key.
     writers: FxHashMap<(usize, Datum), Vec<usize>>,
-    keys: Vec<KeyVersions>,
-    of: Vec<Option<i64>>,
-    gap: Option<usize>,
+    assigned: Assignment,
 }
 
 impl Assigner<'_, '_> {
     /// Assigns versions that only reads show to writes of unknown outcome.
     fn find_lost_writes(&mut self) -> Result<(), Witness> {
         let record = self.record;
-        for (key, versions) in self.keys.iter_mut().enumerate() {
+        for (key, versions) in self.assigned.keys.iter_mut().enumerate() {
             let mut taken: FxHashMap<usize, usize> = FxHashMap::default();
             for (version, seen) in versions.known.iter_mut().filter(|(_, seen)| seen.write.is_none()) {
                 let writers = self.writers.get(&(key, seen.value)).into_iter().flatten().copied();
@@ -81,10 +79,10 @@ impl Assigner<'_, '_> {
                         }
 
                         seen.write = Some(*write);
-                        self.of[*write] = Some(*version);
+                        self.assigned.of[*write] = Some(*version);
                     }
                     _ => {
-                        self.gap.get_or_insert(seen.shown);
+                        self.assigned.gap.get_or_insert(seen.shown);
                     }
                 }
             }
@@ -102,16 +100,16 @@ impl Assigner<'_, '_> {
                 continue;
             }
 
-            if let (RegisterAccess::Read(value), None) = (call.access, self.of[at]) {
+            if let (RegisterAccess::Read(value), None) = (call.access, self.assigned.of[at]) {
                 let is_nothing = value == self.record.initial;
-                self.of[at] = match self.writers.get(&(call.key, value)).map_or(&[][..], Vec::as_slice) {
-                    [write] if !is_nothing => self.of[*write],
+                self.assigned.of[at] = match self.writers.get(&(call.key, value)).map_or(&[][..], Vec::as_slice) {
+                    [write] if !is_nothing => self.assigned.of[*write],
                     _ => None,
                 };
             }
 
-            if call.happened && self.of[at].is_none() {
-                self.gap.get_or_insert(at);
+            if call.happened && self.assigned.of[at].is_none() {
+                self.assigned.gap.get_or_insert(at);
             }
         }
     }
@@ -119,7 +117,7 @@ impl Assigner<'_, '_> {
     /// Checks that each compare-and-set replaced the value of the version before, or of an update in between that no
     /// other operation observed.
     fn check_compared(&mut self) -> Result<(), Witness> {
-        let keys = std::mem::take(&mut self.keys);
+        let keys = std::mem::take(&mut self.assigned.keys);
         for (key, versions) in keys.iter().enumerate() {
             let mut before: Option<KnownVersion> = None;
             for (number, version) in &versions.known {
@@ -131,7 +129,7 @@ impl Assigner<'_, '_> {
             }
         }
 
-        self.keys = keys;
+        self.assigned.keys = keys;
         Ok(())
     }
 
@@ -143,15 +141,15 @@ impl Assigner<'_, '_> {
             && old != found
         {
             let writers = self.writers.get(&(key, old)).into_iter().flatten().copied();
-            let hidden: Vec<usize> = writers.filter(|&writer| self.of[writer].is_none()).collect();
+            let hidden: Vec<usize> = writers.filter(|&writer| self.assigned.of[writer].is_none()).collect();
             match hidden[..] {
                 [] => return false,
                 [only] if !self.record.calls[only].happened => {
-                    self.of[only] = Some(number);
+                    self.assigned.of[only] = Some(number);
                     next = only;
                 }
                 _ => {
-                    self.gap.get_or_insert(update);
+                    self.assigned.gap.get_or_insert(update);
                     return true;
                 }
             }

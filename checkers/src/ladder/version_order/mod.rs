@@ -50,9 +50,12 @@ pub(super) enum VersionResult {
 }
 
 /// Searches for a legal order that keeps the order of the versions.
-pub(super) fn check_versions(record: &RegisterRecord<'_>, mode: OrderMode) -> VersionResult {
-    let inferred = Versions::new(record);
-    let check_with = |sources| match first_gap(record, &inferred, mode, sources) {
+pub(super) fn check_versions(
+    record: &RegisterRecord<'_>,
+    inferred: &Versions<'_, '_>,
+    mode: OrderMode,
+) -> VersionResult {
+    let check_with = |sources| match first_gap(record, inferred, mode, sources) {
         Ok(gap) => gap.map_or(VersionResult::Order, VersionResult::Gap),
         Err(witness) => VersionResult::Violation(witness),
     };
@@ -84,8 +87,7 @@ fn first_gap(
     mode: OrderMode,
     sources: Sources,
 ) -> Result<Option<usize>, Witness> {
-    let keys = KeyVersions::of_each_key(record, inferred)?;
-    let mut assignment = Assignment::new(record, inferred, sources, keys)?;
+    let mut assignment = Assignment::new(record, inferred, sources)?;
 
     for versions in &mut assignment.keys {
         versions.forget_idle_deletions(record);

@@ -21,7 +21,7 @@ impl Replay for Counter {
     }
 
     fn apply(&self, sum: &mut i64, operation: &Operation<'_>) -> bool {
-        let found = operation.completion.filter(|_| operation.outcome() == Outcome::Ok);
+        let found = operation.success();
         match operation.f() {
             "read" => return found.is_none_or(|completion| completion.value == json!(*sum)),
             _ => *sum += operation.invoke.value.as_i64().unwrap_or(1),

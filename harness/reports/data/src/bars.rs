@@ -110,7 +110,7 @@ impl Bars {
 fn label(call: &Operation<'_>) -> String {
     let invoke = call.invoke;
     let mut label = shortened(&invoke.f, MAX_CHARS);
-    let result = call.completion.filter(|end| call.outcome() == Outcome::Ok && has_result(invoke, end));
+    let result = call.success().filter(|end| has_result(invoke, end));
 
     // The result of a transaction repeats its call.
     let steps = result.unwrap_or(invoke).value.as_array().filter(|_| invoke.f == "txn");

@@ -12,7 +12,7 @@ use grudge_checkers::history::{Operation, Outcome, Process};
 use grudge_checkers::verdict::Witness;
 use serde_json::Value;
 
-use super::{last_phase, result, sent_key, sent_offset};
+use super::{last_phase, sent_key, sent_offset};
 use crate::check::Check;
 use crate::client::maelstrom::highest_offsets;
 
@@ -48,7 +48,7 @@ fn shows_commit(assign: &Operation<'_>, logs: &BTreeMap<&str, LogOffsets<'_>>) -
 
 /// Returns the keys of an `assign` that has succeeded, each with the offset that was listed for it.
 fn listed<'h>(assign: &Operation<'h>) -> impl Iterator<Item = (&'h str, Option<i64>)> + use<'h> {
-    let offsets = result(assign).and_then(|event| event.value.as_object());
+    let offsets = assign.success().and_then(|event| event.value.as_object());
     offsets.into_iter().flatten().map(|(key, offset)| (key.as_str(), offset.as_i64()))
 }
 
@@ -86,7 +86,7 @@ fn logs<'h>(operations: &[Operation<'h>]) -> BTreeMap<&'h str, LogOffsets<'h>> {
     let mut assigned: BTreeMap<Process, Vec<&str>> = BTreeMap::new();
 
     for operation in operations {
-        match (operation.f(), result(operation)) {
+        match (operation.f(), operation.success()) {
             ("assign", Some(_)) => {
                 assigned.insert(operation.process(), listed(operation).map(|(key, _)| key).collect());
             }
@@ -119,7 +119,7 @@ fn logs<'h>(operations: &[Operation<'h>]) -> BTreeMap<&'h str, LogOffsets<'h>> {
 
 /// Finds a listed offset from which a consumer would skip messages that nobody has committed.
 fn ahead<'h>(assign: &Operation<'h>, logs: &BTreeMap<&str, LogOffsets<'h>>) -> Option<Witness> {
-    let end = result(assign)?.index;
+    let end = assign.success()?.index;
 
     listed(assign).find_map(|(key, offset)| {
         let offset = offset?;
@@ -153,7 +153,7 @@ fn lost(last_phase: &[Operation<'_>], logs: &BTreeMap<&str, LogOffsets<'_>>, gra
     let mut commits: BTreeMap<(Process, &str), Commit<'_>> = BTreeMap::new();
     let mut last_assigns: BTreeMap<Process, &Operation<'_>> = BTreeMap::new();
     for operation in last_phase {
-        let Some(end) = result(operation) else { continue };
+        let Some(end) = operation.success() else { continue };
         for (key, offset) in highest_offsets(&end.value) {
             // A commit of 0 cannot be told from none, so a later one takes its place.
             let commit = Commit { offset, poll: *operation };
@@ -170,7 +170,7 @@ fn lost(last_phase: &[Operation<'_>], logs: &BTreeMap<&str, LogOffsets<'_>>, gra
     last_assigns.into_iter().find_map(|(process, assign)| {
         listed(assign).find_map(|(key, offset)| {
             let Commit { offset: committed, poll } = commits.get(&(process, key))?;
-            let waited = Duration::from_nanos(assign.invoke.time.checked_sub(result(poll)?.time)?);
+            let waited = Duration::from_nanos(assign.invoke.time.checked_sub(poll.success()?.time)?);
 
             let least = logs.get(key)?.least_listed()?;
             let is_lost = offset.map_or(*committed > 0, |offset| offset < least);

@@ -13,7 +13,7 @@ use grudge_checkers::paired::PairedHistory;
 use grudge_checkers::verdict::Witness;
 use serde_json::{Value, json};
 
-use super::{LogEnds, last_phase, poll, result, sent_key, sent_offset};
+use super::{LogEnds, last_phase, poll, sent_key, sent_offset};
 use crate::check::Check;
 use crate::client::maelstrom::highest_offsets;
 use crate::generator::{Generator, Next, Worker};
@@ -192,7 +192,7 @@ impl<'h> FinalState<'h> {
     fn of(operations: &[Operation<'h>]) -> FinalState<'h> {
         let mut state = FinalState::default();
         for operation in operations {
-            let Some(Event { value, .. }) = result(operation) else { continue };
+            let Some(Event { value, .. }) = operation.success() else { continue };
             if operation.f() == "poll" {
                 for (key, offset) in highest_offsets(value) {
                     raise(&mut state.polled, key, offset);
@@ -225,14 +225,14 @@ fn lost_end(history: &PairedHistory<'_>) -> Option<Witness> {
     let last = *empty_polls.last()?;
 
     let mut polled: BTreeMap<&str, i64> = BTreeMap::new();
-    let polls = operations.iter().filter(|it| it.f() == "poll").filter_map(result);
+    let polls = operations.iter().filter(|it| it.f() == "poll").filter_map(Operation::success);
     for (key, offset) in polls.flat_map(|poll| highest_offsets(&poll.value)) {
         raise(&mut polled, key, offset);
     }
 
     operations.iter().filter(|it| it.f() == "send").find_map(|send| {
         let key = sent_key(send.invoke);
-        let offset = sent_offset(result(send)?)?;
+        let offset = sent_offset(send.success()?)?;
         if state.accounts_for(key, offset) || *polled.get(key)? < offset {
             return None;
         }

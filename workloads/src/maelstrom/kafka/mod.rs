@@ -67,11 +67,6 @@ fn sent_offset(completion: &Event) -> Option<i64> {
     completion.value[0][2][0].as_i64()
 }
 
-/// Returns the result of an operation, if it has succeeded.
-fn result<'h>(operation: &Operation<'h>) -> Option<&'h Event> {
-    operation.completion.filter(|event| event.kind == Kind::Ok)
-}
-
 /// Returns the operations of the last phase, which begins when a worker gives up all its keys.
 fn last_phase<'a, 'h>(operations: &'a [Operation<'h>]) -> &'a [Operation<'h>] {
     let leaves = |it: &Operation<'_>| it.f() == "assign" && it.invoke.value.as_array().is_some_and(Vec::is_empty);

@@ -34,7 +34,7 @@ pub(super) fn check<'h>(history: &History, operations: &[Operation<'h>]) -> Resu
         match (operation.f(), operation.outcome()) {
             // A write of unknown outcome has no revision, but may still explain an event.
             ("write", Outcome::Ok | Outcome::Info) => {
-                let revision = operation.completion.filter(|_| succeeded(operation)).and_then(|end| end.version);
+                let revision = operation.success().and_then(|end| end.version);
                 let mut changes: Vec<_> = argument(operation)?;
                 changes.sort_unstable();
                 writes.push(WatchedWrite { operation: *operation, revision, changes });

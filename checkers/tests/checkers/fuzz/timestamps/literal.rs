@@ -1,7 +1,7 @@
 //! A brute-force reference for the levels by timestamps: it tries every moment at which lost transactions may have
 //! committed.
 
-use grudge_checkers::history::{History, Kind, Outcome};
+use grudge_checkers::history::{History, Outcome};
 use grudge_checkers::transactions::{Isolation, Kind as Objects};
 use serde_json::Value;
 
@@ -75,7 +75,7 @@ impl Literal {
 
         is_unclear |= has_duplicates(writes.map(|micro| format!("{} {}", micro[1], micro[2])).collect());
         for operation in operations.iter().filter(|it| it.outcome() != Outcome::Fail) {
-            let answer = operation.completion.filter(|event| event.kind == Kind::Ok);
+            let answer = operation.success();
             let micros = answer.map_or(&operation.invoke.value, |event| &event.value);
             let text = answer.and_then(|event| event.extra.first()).map(|(_, text)| text.parse().expect("a number"));
             let grudge_checkers::history::Process::Client(process) = operation.process() else { continue };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use grudge_checkers::history::{History, Operation, Outcome};
+use grudge_checkers::history::{History, Operation};
 use grudge_reports::{FaultSpan, Results};
 use grudge_testbed::console::names::{distinct, value_name};
 use serde::{Serialize, Serializer};
@@ -120,7 +120,7 @@ struct Interval {
 impl Interval {
     /// Returns the time that an operation took, if it succeeded.
     fn of_success(call: &Operation<'_>) -> Option<Interval> {
-        let completion = call.completion.filter(|_| call.outcome() == Outcome::Ok)?;
+        let completion = call.success()?;
         Some(Interval { start: call.invoke.time as f64 / 1e9, end: completion.time as f64 / 1e9 })
     }
 
