@@ -375,8 +375,9 @@ PYTHON_PACKAGE := harness/python/grudge harness/testbed/system/src/compose/plan.
 
 DEFECTS_BENCHMARK := harness/benches/branches.py harness/benches/defects.py harness/benches/museum_rows.py
 
+# With an empty `src`, ruff does not take a folder of the checkout, such as the `store` of a run, for a package.
 ruff: python
-	target/python/bin/ruff check --no-cache harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
+	target/python/bin/ruff check --no-cache --config 'src = []' harness/benches/figures.py harness/benches/simulator.py harness/benches/build.py harness/benches/explain.py harness/benches/explore.py harness/benches/shrink.py harness/tests/integration/zoo nodes/systems/programs \
 	  harness/benches/locks.py harness/benches/maelstrom.py harness/tests/integration/zookeeper harness/tests/integration/etcd \
 	  harness/tests/integration/maelstrom harness/tests/integration/own_code harness/tests/integration/client_programs \
 	  harness/benches/logs.py harness/benches/sizes.py harness/benches/mutants harness/benches/porcupine harness/benches/programs.py harness/benches/servers harness/world/tests harness/world/suites harness/tests/integration/programs \
