@@ -118,9 +118,14 @@ fn a_script_runs_by_triggers_and_is_replayed() {
 
     let place = store.path().to_str().expect("temporary paths are text");
     let again = grudge(&["replay", folder.to_str().expect("text"), "--store", place, "--json"]);
-    assert_eq!(again.status.code(), Some(0), "{}", printed(&again));
+    let replayed: Value = serde_json::from_slice(&again.stdout).unwrap_or_else(|_| panic!("{}", printed(&again)));
 
-    let replayed: Value = serde_json::from_slice(&again.stdout).expect("only JSON on standard output");
+    // The kill ends when both of its nodes accept clients again, but one of them is enough to elect the leader that is
+    // paused. So these two faults may overlap in one run and not in the other, and the replay then has to say `unknown`.
+    let reason = replayed["tries"][0]["reason"].as_str().unwrap_or_default();
+    let overlap_differs = reason.contains("`kill majority` of") && reason.contains("and `pause here` of");
+    assert_eq!(again.status.code(), Some(if overlap_differs { 2 } else { 0 }), "{}", printed(&again));
+
     assert_eq!((&replayed["recorded"], &replayed["came_back"]), (&"unknown (faults)".into(), &0.into()), "{replayed}");
     let second = self::schedule(Path::new(replayed["tries"][0]["run"].as_str().expect("a folder")));
     let drawn = |schedule: &[toml::Table]| -> Vec<toml::Value> {
